@@ -42,8 +42,8 @@ export class Inputs {
     const body = toJson(value)
     const text = JSON.stringify(body)
     if (text.length > INPUT_LENGTH_MAX) throw clientError('TOO_LARGE', 'the input exceeds 1 KiB; use a command')
-    const input = Object.assign(this.#inputs.get(nameOf(address)) ?? {}, { address, body, text, onError })
-    this.#inputs.set(nameOf(address), input)
+    const input = Object.assign(this.#inputs.get(entityNameOf(address)) ?? {}, { address, body, text, onError })
+    this.#inputs.set(entityNameOf(address), input)
     this.#sendOrRestart(input)
   }
 
@@ -54,7 +54,7 @@ export class Inputs {
 
   /** Counts a watch that starts (1) or stops (-1). */
   countWatch(address: Address, change: 1 | -1): void {
-    const name = nameOf(address)
+    const name = entityNameOf(address)
     const count = (this.#watches.get(name) ?? 0) + change
     this.#watches.set(name, count)
     if (count > 0) return this.#send(address)
@@ -69,7 +69,7 @@ export class Inputs {
   }
 
   #send({ type, id }: Address): void {
-    const name = nameOf({ type, id })
+    const name = entityNameOf({ type, id })
     const input = this.#inputs.get(name)
     if (input === undefined || input.isWaiting || !this.#watches.has(name)) return
     if (input.text === input.sent) return
@@ -109,6 +109,6 @@ export class Inputs {
   }
 }
 
-function nameOf({ type, id }: Address): string {
+function entityNameOf({ type, id }: Address): string {
   return `${type}/${id}`
 }

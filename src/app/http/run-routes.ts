@@ -194,7 +194,7 @@ function signalRoute({ runSchemas }: WorkflowDefinition, name: string): RunRoute
       const { exchange, access, id, query } = context
       const data = parseValue('the body', await access.admit())
       const question = query.get('question') ?? undefined
-      await sendSignal(context, context, { id, name, data, question, key: keyOf(context) })
+      await sendSignal(context, context, { id, name, data, question, key: requestKeyOf(context) })
       await exchange.sendNoContent()
     },
   }
@@ -230,7 +230,7 @@ function updateRoute({ runSchemas }: WorkflowDefinition, name: string): RunRoute
       const { exchange, access, id, query } = context
       const data = parseValue('the body', await access.admit())
       const waitMs = query.has('wait') ? Math.max(1, waitMsOf(context)) : undefined
-      const answer = await queueUpdate(context, context, { id, name, data, key: keyOf(context) })
+      const answer = await queueUpdate(context, context, { id, name, data, key: requestKeyOf(context) })
       await exchange.sendJson(200, valueToJson((await answer(waitMs)) ?? null))
     },
   }
@@ -258,7 +258,7 @@ async function serveStart(context: RunContext, signalName?: string): Promise<voi
     id: context.id,
     body,
     signalName,
-    key: keyOf(context),
+    key: requestKeyOf(context),
     visitorRequest,
   })
   if (waitMs > 0) {
@@ -343,7 +343,7 @@ function parseRunCursor(cursor: string): Pick<RunSummary, 'id' | 'updatedAt'> {
   return { id, updatedAt: Number(updatedAt) }
 }
 
-function keyOf({ exchange, access }: RunContext): { text: string } | undefined {
+function requestKeyOf({ exchange, access }: RunContext): { text: string } | undefined {
   const text = idempotencyKeyOf(exchange.request, access.caller)
   return text === undefined ? undefined : { text }
 }

@@ -88,7 +88,10 @@ async function indexRows(
   // Prefetch the entries that the loop checks one by one.
   if (index.unique) await tx.getMany(rows.map((row) => layout.entryKey(index, row)).filter(Array.isArray))
   for (const after of rows)
-    bufferChanges(tx, await indexChanges(tx, layout, index, { key: layout.keyOf(after), before: undefined, after }))
+    bufferChanges(
+      tx,
+      await indexChanges(tx, layout, index, { key: layout.primaryKeyOf(after), before: undefined, after }),
+    )
 }
 
 /** Another migration has finished or dropped the index that this one was building. */

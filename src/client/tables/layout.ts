@@ -81,7 +81,7 @@ export class TableLayout {
     return parsed as AnyRow
   }
 
-  keyOf(row: AnyRow): Tuple {
+  primaryKeyOf(row: AnyRow): Tuple {
     return keyValues(this.key, fieldsOf(row, this.key))
   }
 
@@ -93,7 +93,7 @@ export class TableLayout {
     if (row === undefined) return null
     const values = fieldsOf(row, index.on)
     if (hasMissingValue(values)) return null
-    const key = this.keyOf(row)
+    const key = this.primaryKeyOf(row)
     try {
       const entry = [...this.indexPrefix(index), ...keyValues(index.on, values), ...(index.unique ? [] : key)]
       encodeKey(entry)

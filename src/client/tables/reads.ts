@@ -58,7 +58,7 @@ export class IndexReader implements AnyIndex {
   async #get(values: readonly unknown[]): Promise<AnyRow | undefined> {
     const index = await this.#state.open(this.#defined)
     if (index?.unique === false) throw invalidArgument('the index', index.name, 'a unique one for get(); use scan()')
-    const entry = await this.#state.reader.getEntry(this.#keyOf(index, values, { isPrefix: false }))
+    const entry = await this.#state.reader.getEntry(this.#lookupKeyOf(index, values, { isPrefix: false }))
     return (await this.#rowsOf(index, entry === undefined ? [] : [entry]))[0]
   }
 
@@ -81,7 +81,7 @@ export class IndexReader implements AnyIndex {
     return rows.filter((row, at): row is AnyRow => isSameTuple(layout.entryKey(index, row), entries[at]!.key))
   }
 
-  #keyOf(index: IndexDescriptor | null, values: unknown, options: { isPrefix: boolean }): Tuple {
+  #lookupKeyOf(index: IndexDescriptor | null, values: unknown, options: { isPrefix: boolean }): Tuple {
     const layout = this.#layout
     if (index === null) return layout.rowKey(keyValues(layout.key, values, options))
     return [...layout.indexPrefix(index), ...keyValues(index.on, values, options)]
@@ -89,7 +89,7 @@ export class IndexReader implements AnyIndex {
 
   #scanOf(index: IndexDescriptor | null, query: AnyQuery): ScanQuery {
     const { prefix: _, ...rest } = query
-    const spanOf = (values: unknown) => storedSpan({ prefix: this.#keyOf(index, values, { isPrefix: true }) })
+    const spanOf = (values: unknown) => storedSpan({ prefix: this.#lookupKeyOf(index, values, { isPrefix: true }) })
     const { start, end } = querySpan(query, spanOf)
     return { ...rest, start: decodeKey(start), end: decodeKey(end) }
   }

@@ -49,7 +49,7 @@ export function expectNoMissingField(layout: TableLayout, row: AnyRow): void {
       : [...definedPaths(parsed)]
   const missing = paths.find((path) => valueAt(row, path) === undefined)
   if (missing === undefined) return
-  const problem = `the row ${formatRowKey(layout.keyOf(row))} of table ${layout.name} lacks the field ${missing.join('.')}`
+  const problem = `the row ${formatRowKey(layout.primaryKeyOf(row))} of table ${layout.name} lacks the field ${missing.join('.')}`
   const advice = 'reads do not apply the schema, so make the field optional, or update all rows before you call migrate'
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
 }

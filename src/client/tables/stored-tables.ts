@@ -55,7 +55,7 @@ export class StoredTables {
   ): Promise<ExistingRow> {
     if (!this.#tables.has(table)) this.#tables.set(table, this.#open(table))
     const { layout, descriptors } = await this.#tables.get(table)!
-    const actualKey = layout.keyOf(layout.parse(row))
+    const actualKey = layout.primaryKeyOf(layout.parse(row))
     if (!isSameTuple(actualKey, key)) {
       const problem = `the row ${formatRowKey(key)} of table ${table} has the key fields ${formatRowKey(actualKey)}`
       throw new HoldfastError('INVALID_ARGUMENT', `${problem}; expected the same values in both`)

@@ -51,7 +51,7 @@ export class TableTransaction implements TableState {
   put(row: unknown, { mustBeNew }: { mustBeNew: boolean }): Promise<void> {
     return this.#hooks.track(() => {
       const after = copyOf(this.#layout.parse(row))
-      const key = this.#layout.keyOf(after)
+      const key = this.#layout.primaryKeyOf(after)
       const write = async (before: AnyRow | undefined): Promise<void> => {
         if (mustBeNew && before !== undefined)
           throw new UniqueViolationError({ table: this.#layout.name, index: null, key, existingKey: key })
@@ -75,7 +75,7 @@ export class TableTransaction implements TableState {
         const parsed = this.#layout.parse(changed)
         expectRepeatable(this.#layout, { changed, parsed })
         const after = copyOf(withUnknownFields({ stored: before, changed, parsed }) as AnyRow)
-        if (!isSameTuple(this.#layout.keyOf(after), key)) {
+        if (!isSameTuple(this.#layout.primaryKeyOf(after), key)) {
           const message = `an update changed the key of the row ${formatRowKey(key)} of table ${this.#layout.name}; delete and insert it instead`
           throw new HoldfastError('INVALID_ARGUMENT', message)
         }

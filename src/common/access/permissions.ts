@@ -188,7 +188,9 @@ function deploymentSpans(app: string) {
   const prefix = (key: readonly TupleElement[]) => tuplePrefix(encodeTuple(app === '*' ? key.slice(0, -1) : key))
   const row = app === '*' ? prefix : tupleKeySpan
   return {
-    state: [deployKeys.home, deployKeys.spec, deployKeys.plan, deployKeys.wake].map((keyOf) => prefix(keyOf(app))),
+    state: [deployKeys.home, deployKeys.spec, deployKeys.plan, deployKeys.wake].map((deployKeyOf) =>
+      prefix(deployKeyOf(app)),
+    ),
     index: row(appKeys.apps(app)),
     home: row(deployKeys.home(app)),
     deployed: row(deployKeys.deployed(app)),

@@ -89,9 +89,9 @@ export class Principal implements Actor {
 
   /** Authorizes a batch. Conditions and increments reveal stored values, so they need `read` too. */
   requireBatch({ conditions, writes }: Pick<WriteBody, 'conditions' | 'writes'>): void {
-    const keyOf = ({ key }: { key: Key }) => key
-    this.requireKeys('write', writes.map(keyOf))
-    this.requireKeys('read', writes.filter(({ kind }) => kind === 'increment').map(keyOf))
+    const writtenKeyOf = ({ key }: { key: Key }) => key
+    this.requireKeys('write', writes.map(writtenKeyOf))
+    this.requireKeys('read', writes.filter(({ kind }) => kind === 'increment').map(writtenKeyOf))
     for (const condition of conditions) {
       if (condition.kind === 'span') this.requireSpan({ start: condition.key, end: condition.end })
       else this.requireKeys('read', [condition.key])

@@ -99,13 +99,13 @@ export function querySpan(
   spanOf: (values: unknown) => BoundedSpan,
 ): BoundedSpan {
   const within = spanOf(prefix)
-  const keyOf = (name: string, bound: readonly unknown[]): Key => {
+  const boundKeyOf = (name: string, bound: readonly unknown[]): Key => {
     const key = spanOf(bound).start
     if (key >= within.start && key < within.end) return key
     throw invalidArgument(name, bound, `values that begin with the prefix, as in ${name}: [...prefix, value]`)
   }
-  const from = start.length === 0 ? within.start : keyOf('start', start)
-  const to = end === undefined ? within.end : keyOf('end', end)
+  const from = start.length === 0 ? within.start : boundKeyOf('start', start)
+  const to = end === undefined ? within.end : boundKeyOf('end', end)
   if (from > to) throw invalidArgument('start', start, 'values below end; for descending order use reverse')
   return { start: from, end: to }
 }

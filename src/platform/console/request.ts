@@ -148,9 +148,9 @@ export class ConsoleRequest {
     return (await Promise.all(ofApps)).flatMap(({ problems }) => problems)
   }
 
-  /** Lists the apps of which the user may read the row `keyOf(app)`, by default the registry. */
-  async readableApps(keyOf: (app: string) => RowKey = (app) => keys.entityTypes(app)): Promise<string[]> {
-    return this.#readable(await readApps(this.db), keyOf)
+  /** Lists the apps of which the user may read the row `rowKeyOf(app)`, by default the registry. */
+  async readableApps(rowKeyOf: (app: string) => RowKey = (app) => keys.entityTypes(app)): Promise<string[]> {
+    return this.#readable(await readApps(this.db), rowKeyOf)
   }
 
   async storedTypes(...categories: EntityCategory[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
@@ -189,8 +189,8 @@ export class ConsoleRequest {
   }
 
   /** Throws `PERMISSION_DENIED` if every item is hidden, since an empty list would claim that there are none. */
-  async #readable<T>(items: readonly T[], keyOf: (item: T) => RowKey): Promise<T[]> {
-    const allowed = await Promise.all(items.map((item) => this.mayRead(keyOf(item))))
+  async #readable<T>(items: readonly T[], rowKeyOf: (item: T) => RowKey): Promise<T[]> {
+    const allowed = await Promise.all(items.map((item) => this.mayRead(rowKeyOf(item))))
     if (items.length === 0 || allowed.includes(true)) return items.filter((_, at) => allowed[at])
     throw new HoldfastError('PERMISSION_DENIED', 'this needs the permission inspect:APP/* for at least one app')
   }

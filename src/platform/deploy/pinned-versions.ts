@@ -31,7 +31,8 @@ export async function strandedRunsProblem(
   { drop = [] }: ActivateOptions,
 ): Promise<string | null> {
   if (drop === 'any') return null
-  const isGone = (id: string) => !next.workflows.includes(id) && !drop.includes(id) && !drop.includes(nameOf(id))
+  const isGone = (id: string) =>
+    !next.workflows.includes(id) && !drop.includes(id) && !drop.includes(workflowNameOf(id))
   const gone = (active?.workflows ?? []).filter(isGone)
   if (gone.length === 0) return null
   const describe = (ids: readonly string[], who: string) =>
@@ -56,13 +57,13 @@ export async function strandedRunsProblem(
 function mayStart(run: RunState, childId: string, { workflow, next }: { workflow: string; next: Manifest }): boolean {
   // A workflow function that stays on an earlier release can ask for any of that release's workflows.
   const keepsOldCode = run.function !== undefined && !next.workflows.includes(`${workflow}@${run.version}`)
-  if (keepsOldCode && nameOf(childId) !== workflow) return true
+  if (keepsOldCode && workflowNameOf(childId) !== workflow) return true
   const future = allSteps(run)
     .filter(mayStartChildren)
     .map(({ spec }) => spec)
   if (future.some(({ target, version }) => `${target}@${version}` === childId)) return true
   // The graph of a child is not known before it starts, and may name any workflow whose version this run has pinned.
-  const name = nameOf(childId)
+  const name = workflowNameOf(childId)
   const isPinned = name !== workflow && `${name}@${run.versions?.[workflowKey(name)]}` === childId
   const isFunction = ({ target, version }: StepSpec) => next.tasks.some(({ id }) => id === `${target}()@${version}`)
   return isPinned && !future.every(isFunction)
@@ -98,6 +99,6 @@ export async function readRunIfPresent({ db, app }: AppStore, { workflow, id }: 
   }
 }
 
-function nameOf(id: string): string {
+function workflowNameOf(id: string): string {
   return id.slice(0, id.lastIndexOf('@'))
 }

@@ -52,7 +52,7 @@ export class AppState {
   /** Catches up without waiting for the watch. */
   async refresh(): Promise<void> {
     const planVersion = this.versions.plan
-    const reads = [deployKeys.spec, deployKeys.plan].map((keyOf) => this.db.getEntry(keyOf(this.app)))
+    const reads = [deployKeys.spec, deployKeys.plan].map((deployKeyOf) => this.db.getEntry(deployKeyOf(this.app)))
     const [spec, plan] = await Promise.all(reads)
     for (const entry of [spec, plan]) if (entry !== undefined) this.apply(entry)
     const isPlanDeleted = plan === undefined && planVersion > 0 && planVersion === this.versions.plan

@@ -103,10 +103,10 @@ export class Inspector {
     const { source } = await this.#state.source(spec, spec.release)
     const active = await this.#services.ports.processes.inspect(source, isWanted, { mayMigrate: false, replays })
     if ('error' in active) return row
-    const nameOf = ({ workflow, id }: RunName) => `${workflow}/${id}`
-    const before = new Map(active.replay?.diverged.map((run) => [nameOf(run), run]))
+    const runNameOf = ({ workflow, id }: RunName) => `${workflow}/${id}`
+    const before = new Map(active.replay?.diverged.map((run) => [runNameOf(run), run]))
     const diverged = row.replay.diverged.map((run) => {
-      const earlier = before.get(nameOf(run))
+      const earlier = before.get(runNameOf(run))
       // A suspicion that an earlier deploy has overridden excuses only itself.
       const isKnown = earlier !== undefined && (!earlier.isSuspected || earlier.difference === run.difference)
       return isKnown ? { ...run, wasBroken: true } : run

@@ -110,8 +110,8 @@ export class BackupRepository {
     return (await this.#list(manifestName, prefix)).filter((backup) => from <= backup.to && backup.to <= to)
   }
 
-  async #list(nameOf: (backup: BackupInfo) => string, prefix = ''): Promise<BackupInfo[]> {
-    return backupsIn(await this.#store.list('manifests', prefix), nameOf)
+  async #list(backupFileNameOf: (backup: BackupInfo) => string, prefix = ''): Promise<BackupInfo[]> {
+    return backupsIn(await this.#store.list('manifests', prefix), backupFileNameOf)
   }
 
   /**
@@ -284,10 +284,10 @@ export class BackupRepository {
   }
 }
 
-function backupsIn(names: readonly string[], nameOf: (backup: BackupInfo) => string): BackupInfo[] {
+function backupsIn(names: readonly string[], backupFileNameOf: (backup: BackupInfo) => string): BackupInfo[] {
   return names.flatMap((name) => {
     const backup = parseFileName(name)
-    return backup !== null && name === nameOf(backup) ? [backup] : []
+    return backup !== null && name === backupFileNameOf(backup) ? [backup] : []
   })
 }
 

@@ -14,7 +14,7 @@ export class InFlightMessages {
 
   /** Records a message that follows `pings` pings. Returns false if it is redundant and should not be sent. */
   maybeAdd(message: PeerMessage, pings: number): boolean {
-    const key = isLarge(message) ? keyOf(message) : null
+    const key = isLarge(message) ? retryKeyOf(message) : null
     if (key === null) return true
     const copies = this.#messages.get(key)?.copies ?? 0
     // A follower may have rejected the first copy of an append. Holding the second back would delay commits.
@@ -50,7 +50,7 @@ export function payloadBytes(message: PeerMessage): number {
 }
 
 /** A key that a message shares with its retries. */
-function keyOf(message: PeerMessage): string | null {
+function retryKeyOf(message: PeerMessage): string | null {
   switch (message.type) {
     case 'append':
       return `append ${message.range} ${message.to} ${message.term} ${message.previousIndex}`

@@ -133,7 +133,7 @@ export class PeerSession {
     if (this.#isClosed) return
     this.#isAdmitting = false
     this.#hello = hello
-    this.#report(nameOf(hello), null)
+    this.#report(describePeer(hello), null)
     this.#onEstablished({ node: hello.info.node, incarnation: hello.incarnation })
     trySetReceiveWindow(this.#call, RECEIVE_WINDOW_BYTES)
     // On a slow link, one frame can take longer than the timeout.
@@ -172,7 +172,7 @@ export class PeerSession {
 
   #reject(error: HoldfastError, hello = this.#hello): void {
     if (this.#isClosed) return
-    this.#report(hello === null ? this.#call.getPeer() : nameOf(hello), error.message)
+    this.#report(hello === null ? this.#call.getPeer() : describePeer(hello), error.message)
     this.#close(() => this.#call.emit('error', statusOf(error)))
   }
 
@@ -184,6 +184,6 @@ export class PeerSession {
   }
 }
 
-function nameOf(hello: Hello): string {
+function describePeer(hello: Hello): string {
   return `${hello.info.peerAddress} (${hello.channel})`
 }

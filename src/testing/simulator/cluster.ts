@@ -161,11 +161,11 @@ export class SimCluster {
   }
 
   /**
-   * Creates a checker that compares replies with what was written. `keyOf` maps a key name in the history to its stored
+   * Creates a checker that compares replies with what was written. `storedKeyOf` maps a key name in the history to its stored
    * key.
    */
-  callChecker(keyOf: (name: string) => Key): CallChecker {
-    return new CallChecker(this.#checkers.violations, this.#checkers.records, keyOf)
+  callChecker(storedKeyOf: (name: string) => Key): CallChecker {
+    return new CallChecker(this.#checkers.violations, this.#checkers.records, storedKeyOf)
   }
 
   /** Everything that was ever written. */

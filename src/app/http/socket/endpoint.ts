@@ -61,7 +61,7 @@ export function argumentsOf(request: SocketRequest): unknown[] {
 /**
  * Validates the key of a change. The returned text is hashed with the caller, so the keys of two callers never collide.
  */
-export function keyOf({ message: { key }, access }: SocketRequest): { text: string; issuedAt: number } {
+export function changeKeyOf({ message: { key }, access }: SocketRequest): { text: string; issuedAt: number } {
   const time = typeof key === 'string' ? /^[\w-]{1,64}@(\d{1,15})$/.exec(key)?.[1] : undefined
   if (time === undefined) throw invalidArgument('the key', key, 'text@time, with the time of a frame from the server')
   const ageMs = access.shared.nowMs() - Number(time)

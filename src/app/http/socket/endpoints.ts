@@ -16,7 +16,7 @@ import type { Exposure } from '../expose.js'
 import { isListExposure } from '../lists/definition.js'
 import { callerHandle, prepareCommand, prepareView } from '../operations.js'
 import { EXPOSED_TWICE_ADVICE } from '../rules.js'
-import { argumentsOf, type Endpoint, keyOf, type OwnEndpoint, targetOf } from './endpoint.js'
+import { argumentsOf, changeKeyOf, type Endpoint, type OwnEndpoint, targetOf } from './endpoint.js'
 import { listEndpoints } from './list-endpoints.js'
 import { serveInput } from './live.js'
 import type { SocketRequest } from './request.js'
@@ -75,7 +75,7 @@ function liveEndpoints(definition: EntityDefinition, { live: { views = [], input
 
 async function serveCommand(request: SocketRequest, definition: EntityDefinition): Promise<unknown> {
   const { id, name } = targetOf(request)
-  const { text, issuedAt } = keyOf(request)
+  const { text, issuedAt } = changeKeyOf(request)
   const args = argumentsOf(request)
   const call = prepareCommand(request, definition, { id, name, args, idempotencyKey: `${text}@${issuedAt}` })
   // If the client has sent a watch before this command, the command must see its caller as present.

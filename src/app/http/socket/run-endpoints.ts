@@ -28,7 +28,7 @@ import {
   queueUpdate,
   sendSignal,
 } from '../run-operations.js'
-import { argumentsOf, bodyOf, keyOf, type OwnEndpoint, targetOf } from './endpoint.js'
+import { argumentsOf, bodyOf, changeKeyOf, type OwnEndpoint, targetOf } from './endpoint.js'
 import type { SocketRequest } from './request.js'
 import { sleep } from './view-retries.js'
 
@@ -77,7 +77,7 @@ async function serveStart(
   const signalName = request.message.name
   const isIdGenerated = request.message.id === undefined && signalName === undefined
   const given = isIdGenerated ? '' : targetOf(request).id
-  const key = keyOf(request)
+  const key = changeKeyOf(request)
   const visitorRequest = mayBeAwaited ? visitorRequestOf(request, PRESUMED_WAIT_MS) : undefined
   const { id, start } = prepareStart(request, exposed, {
     id: given,
@@ -98,12 +98,12 @@ function visitorRequestOf(request: SocketRequest, awaitedMs?: number): VisitorRe
 function serveSignal(request: SocketRequest, exposed: ExposedWorkflow): Promise<void> {
   const { id, name } = targetOf(request)
   const { question } = request.message
-  return sendSignal(request, exposed, { id, name, data: bodyOf(request), question, key: keyOf(request) })
+  return sendSignal(request, exposed, { id, name, data: bodyOf(request), question, key: changeKeyOf(request) })
 }
 
 async function serveUpdate(request: SocketRequest, exposed: ExposedWorkflow): Promise<unknown> {
   const { id, name } = targetOf(request)
-  const answer = await queueUpdate(request, exposed, { id, name, data: bodyOf(request), key: keyOf(request) })
+  const answer = await queueUpdate(request, exposed, { id, name, data: bodyOf(request), key: changeKeyOf(request) })
   // The update is queued, so let the client's next change run now. The update's handler may be waiting for that very
   // change, such as a signal, and would otherwise never answer.
   request.hasOutcome = true
@@ -175,7 +175,7 @@ function publishedActionOf(request: SocketRequest): Action {
 function serveCancel(request: SocketRequest, exposed: ExposedWorkflow): Promise<void> {
   const body = bodyOf(request) ?? null
   if (body !== null) throw invalidArgument('the body', body, 'none, because cancel takes no arguments')
-  return cancelRun(request, exposed, { id: targetOf(request).id, key: keyOf(request) })
+  return cancelRun(request, exposed, { id: targetOf(request).id, key: changeKeyOf(request) })
 }
 
 async function serveResult(request: SocketRequest): Promise<unknown> {

@@ -88,7 +88,7 @@ export class AwaitedWork {
 
   /** Charges a subject's work to a wait from now on, including what is already queued. Returns false if it already was. */
   add(subject: WorkSubject, awaitedBy: VisitorWait): boolean {
-    const name = nameOf(subject)
+    const name = subjectNameOf(subject)
     const wait = this.#waitFor(awaitedBy)
     if (this.#waitsBySubject.get(name) === wait) return false
     this.#waitsBySubject.delete(name)
@@ -99,13 +99,13 @@ export class AwaitedWork {
 
   /** Makes a subject's work background work again, unless another wait has taken it over. */
   remove(subject: WorkSubject, waitId: string): void {
-    const name = nameOf(subject)
+    const name = subjectNameOf(subject)
     if (this.#waitsBySubject.get(name)?.id === waitId) this.#waitsBySubject.delete(name)
   }
 
   /** Returns the wait for a subject, in the form in which its calls, messages and jobs pass it on. */
   waitOf(subject: WorkSubject): VisitorWait | undefined {
-    const wait = this.#waitsBySubject.size === 0 ? undefined : this.#waitsBySubject.get(nameOf(subject))
+    const wait = this.#waitsBySubject.size === 0 ? undefined : this.#waitsBySubject.get(subjectNameOf(subject))
     if (wait === undefined) return undefined
     const remainingMs = Math.ceil(wait.untilMs - this.#clock.monotonicMs())
     return remainingMs > 0 ? { id: wait.id, client: wait.client, remainingMs } : undefined
@@ -116,7 +116,7 @@ export class AwaitedWork {
    * Returns the function for the background queue. Only one of the two queues runs the work.
    */
   track(subject: WorkSubject, run: () => void, awaitedBy?: VisitorWait): () => void {
-    const name = nameOf(subject)
+    const name = subjectNameOf(subject)
     const pieces = this.#piecesBySubject.get(name) ?? new Set()
     const runOnce = () => {
       piece.run = null
@@ -196,6 +196,6 @@ export class AwaitedWork {
   }
 }
 
-function nameOf({ type, id }: WorkSubject): string {
+function subjectNameOf({ type, id }: WorkSubject): string {
   return `${type}/${id}`
 }

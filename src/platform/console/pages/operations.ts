@@ -43,7 +43,10 @@ interface Row {
 }
 
 const COLUMNS = {
-  name: { heading: 'Operation', compare: (a, b) => nameOf(a.operation).localeCompare(nameOf(b.operation), 'en') },
+  name: {
+    heading: 'Operation',
+    compare: (a, b) => operationLabelOf(a.operation).localeCompare(operationLabelOf(b.operation), 'en'),
+  },
   kind: { heading: 'Kind', compare: (a, b) => KINDS[a.operation.kind].localeCompare(KINDS[b.operation.kind], 'en') },
   rate: { heading: 'Rate', compare: largestFirst(({ total }) => total) },
   rejected: { heading: 'Rejected', compare: largestFirst(({ outcomes }) => outcomes.rejected) },
@@ -95,7 +98,7 @@ export function operationsSection(
       failuresCell(counts),
       figure(isSlow(row) && 'warn', latencyText(counts.quantileMs(0.95))),
     ]
-    return html`<tr><td data-kind="${kind}">${nameOf(operation)} ${failed > 0 && latestErrorLink(app, errors, operation)}</td>${cells.map((cell) => html`<td>${cell}</td>`)}</tr>`
+    return html`<tr><td data-kind="${kind}">${operationLabelOf(operation)} ${failed > 0 && latestErrorLink(app, errors, operation)}</td>${cells.map((cell) => html`<td>${cell}</td>`)}</tr>`
   })
   return section('Operations', [
     periods,
@@ -105,7 +108,7 @@ export function operationsSection(
   ])
 }
 
-function nameOf(operation: Operation): string {
+function operationLabelOf(operation: Operation): string {
   const { kind, type, name } = operation
   if (isSameOperation(operation, NO_HOST)) return 'Visitors without a host'
   if (kind === 'task') return taskLabel(name)

@@ -39,7 +39,7 @@ export async function runTree(
   const nodes = await loadFamilies(request, runs, withChildren)
   const roots = new Set<TreeNode>()
   const parentOf = ({ app, description }: TreeNode) =>
-    description.parent && nodes.get(nameOf({ app, ...description.parent }))
+    description.parent && nodes.get(runPathOf({ app, ...description.parent }))
   for (const node of nodes.values()) {
     parentOf(node)?.children.push(node)
     let root = node
@@ -107,8 +107,8 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
   const load = async (run: RunName): Promise<TreeNode[]> => {
     const { app, type, id } = run
     const workflow = workflows.find((each) => each.app === app && each.type === type)
-    if (workflow === undefined || requested.has(nameOf(run))) return []
-    requested.add(nameOf(run))
+    if (workflow === undefined || requested.has(runPathOf(run))) return []
+    requested.add(runPathOf(run))
     const key: EntityKey = { shard: { app, type, number: shardNumber(id, workflow.shards) }, id }
     try {
       return [{ app, type, id, key, description: await read(request.db, key), children: [] }]
@@ -124,7 +124,7 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
   ) => {
     for (let next = first; next.length > 0; ) {
       const loaded = (await Promise.all(next.map(load))).flat()
-      for (const node of loaded) nodes.set(nameOf(node), node)
+      for (const node of loaded) nodes.set(runPathOf(node), node)
       next = (await Promise.all(loaded.map(relativesOf))).flat().slice(0, Math.max(0, RUNS_MAX - nodes.size))
     }
   }
@@ -174,6 +174,6 @@ function itemOf(childId: string): number {
   return Number(childId.slice(childId.lastIndexOf('.') + 1)) || 0
 }
 
-function nameOf({ app, type, id }: RunName): string {
+function runPathOf({ app, type, id }: RunName): string {
   return `${app}/${type}/${id}`
 }

@@ -20,7 +20,7 @@ export class CheckedProcess {
   keep(child: Child, source: ReleaseSource): void {
     this.discard()
     const cancelTimer = this.#clock.setTimer(KEEP_MS, () => this.discard())
-    this.#kept = { child, key: keyOf(source), cancelTimer }
+    this.#kept = { child, key: releaseKeyOf(source), cancelTimer }
     void child.exited.then(() => {
       if (this.#kept?.child === child) this.#remove()
     })
@@ -28,7 +28,7 @@ export class CheckedProcess {
 
   /** Returns the process if it has loaded this release with these variables. */
   take(source: ReleaseSource): Child | undefined {
-    return this.#kept?.key === keyOf(source) ? this.#remove() : undefined
+    return this.#kept?.key === releaseKeyOf(source) ? this.#remove() : undefined
   }
 
   discard(): void {
@@ -43,6 +43,6 @@ export class CheckedProcess {
   }
 }
 
-function keyOf({ app, release, sha256, env }: ReleaseSource): string {
+function releaseKeyOf({ app, release, sha256, env }: ReleaseSource): string {
   return JSON.stringify([app, release, sha256, env])
 }

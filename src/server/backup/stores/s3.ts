@@ -38,7 +38,7 @@ export function s3Store(location: string): BackupStore {
     const message = 's3:// locations need a newer AWS SDK. Run `npm install @aws-sdk/client-s3@latest`'
     throw new HoldfastError('INVALID_ARGUMENT', message)
   }
-  const keyOf = (folder: string, name: string) => `${path === '' ? '' : `${path}/`}${folder}/${name}`
+  const objectKeyOf = (folder: string, name: string) => `${path === '' ? '' : `${path}/`}${folder}/${name}`
   let hasWritten = false
   const rethrow = (error: Error & { $metadata?: { httpStatusCode?: number } }): never => {
     const status = error.$metadata?.httpStatusCode ?? 0
@@ -49,8 +49,11 @@ export function s3Store(location: string): BackupStore {
   }
   const list = async (folder: string, prefix: string) => {
     const names: string[] = []
-    for await (const { Contents = [] } of paginateListObjectsV2({ client }, { Bucket, Prefix: keyOf(folder, prefix) }))
-      names.push(...Contents.map(({ Key }) => Key!.slice(keyOf(folder, '').length)))
+    for await (const { Contents = [] } of paginateListObjectsV2(
+      { client },
+      { Bucket, Prefix: objectKeyOf(folder, prefix) },
+    ))
+      names.push(...Contents.map(({ Key }) => Key!.slice(objectKeyOf(folder, '').length)))
     return names
   }
   const read = async (Key: string, attempt: number): Promise<Uint8Array> => {
@@ -64,15 +67,17 @@ export function s3Store(location: string): BackupStore {
     location,
     list: (folder, prefix) => list(folder, prefix).catch(rethrow),
     read: (folder, name) =>
-      read(keyOf(folder, name), 1).catch((error: Error) => (error.name === 'NoSuchKey' ? null : rethrow(error))),
+      read(objectKeyOf(folder, name), 1).catch((error: Error) => (error.name === 'NoSuchKey' ? null : rethrow(error))),
     async write(folder, name, Body) {
       const ContentMD5 = createHash('md5').update(Body).digest('base64')
-      await client.send(new PutObjectCommand({ Bucket, Key: keyOf(folder, name), Body, ContentMD5 })).catch(rethrow)
+      await client
+        .send(new PutObjectCommand({ Bucket, Key: objectKeyOf(folder, name), Body, ContentMD5 }))
+        .catch(rethrow)
       hasWritten = true
     },
     remove: (folder, names) =>
       inParallel(names, DELETE_CONCURRENCY, async (name) => {
-        await client.send(new DeleteObjectCommand({ Bucket, Key: keyOf(folder, name) })).catch(rethrow)
+        await client.send(new DeleteObjectCommand({ Bucket, Key: objectKeyOf(folder, name) })).catch(rethrow)
       }),
     close: async () => client.destroy(),
   }

@@ -70,7 +70,7 @@ function* findSplit({ start, end }: Span, aboveBytes: number): Search<SplitEstim
   if (middle === undefined) return { bytes, split: null }
   const group = keyGroupOf(middle)
   const after = group === null ? (`${middle}\0` as Key) : nextKeyGroup(group)
-  const next = end === null || after < end ? yield* keyOf('first', { start: after, end }) : undefined
+  const next = end === null || after < end ? yield* findKey('first', { start: after, end }) : undefined
   let split = { key: group ?? middle, smallerBytes: 0 }
   for (const key of [split.key, next && (keyGroupOf(next) ?? next)]) {
     if (key === undefined || key <= start) continue
@@ -101,13 +101,13 @@ function* shorten(key: Key, { start, slackBytes }: { start: Key; slackBytes: num
  * empty stretches cost no steps.
  */
 function* findMiddle({ start, end }: Span, bytes: number): Search<Key | undefined> {
-  let low = yield* keyOf('first', { start, end })
-  let high = yield* keyOf('last', { start, end })
+  let low = yield* findKey('first', { start, end })
+  let high = yield* findKey('last', { start, end })
   for (let step = 0; step < STEPS_MAX && low !== undefined && high !== undefined && low < high; step++) {
     const guess = midpoint(low, high)
     const fraction = (yield* sizeOf({ start, end: guess })) / bytes
-    if (fraction > 0.5 + TOLERANCE) high = yield* keyOf('last', { start, end: guess })
-    else low = yield* keyOf('first', { start: guess, end })
+    if (fraction > 0.5 + TOLERANCE) high = yield* findKey('last', { start, end: guess })
+    else low = yield* findKey('first', { start: guess, end })
     if (Math.abs(fraction - 0.5) <= TOLERANCE) break
   }
   return low
@@ -128,6 +128,6 @@ function* sizeOf(span: Span): Search<number> {
   return (yield { kind: 'size', span }) as number
 }
 
-function* keyOf(kind: 'first' | 'last', span: Span): Search<Key | undefined> {
+function* findKey(kind: 'first' | 'last', span: Span): Search<Key | undefined> {
   return (yield { kind, span }) as Key | undefined
 }

@@ -18,7 +18,7 @@ export class CallChecker implements HistoryObserver {
   readonly #records: RecordsModel
   readonly #versions: VersionChecker
   readonly #order: ProgramOrderChecker
-  readonly #keyOf: (name: string) => Key
+  readonly #storedKeyOf: (name: string) => Key
   /** For each value, the keys to which one batch wrote it. */
   readonly #batches = new Map<string, readonly string[]>()
   /**
@@ -35,12 +35,12 @@ export class CallChecker implements HistoryObserver {
   /** Checks of acknowledged writes that were still locks, because their batch spans ranges. */
   readonly #deferred: (() => void)[] = []
 
-  constructor(violations: Violations, records: RecordsModel, keyOf: (name: string) => Key) {
+  constructor(violations: Violations, records: RecordsModel, storedKeyOf: (name: string) => Key) {
     this.#violations = violations
     this.#records = records
     this.#versions = new VersionChecker(violations)
-    this.#order = new ProgramOrderChecker(violations, records, keyOf)
-    this.#keyOf = keyOf
+    this.#order = new ProgramOrderChecker(violations, records, storedKeyOf)
+    this.#storedKeyOf = storedKeyOf
   }
 
   /** Creates the checker for a watcher that is about to begin. */
@@ -82,7 +82,7 @@ export class CallChecker implements HistoryObserver {
    */
   #checkNotOlder(call: FollowerRead, seen: Version): void {
     let minVersion = 0 as Version
-    for (const { version } of this.#records.recordsOf(this.#keyOf(call.key))) {
+    for (const { version } of this.#records.recordsOf(this.#storedKeyOf(call.key))) {
       if (version <= seen && version > minVersion) minVersion = version
     }
     this.#violations.require(
@@ -202,7 +202,7 @@ export class CallChecker implements HistoryObserver {
   #isAtLeast({ key, version }: Pick<EndedCall, 'key' | 'version'>, minVersion: Version): boolean {
     if (version !== undefined && version > 0) return version >= minVersion
     return this.#records
-      .recordsOf(this.#keyOf(key))
+      .recordsOf(this.#storedKeyOf(key))
       .some((record) => record.value === null && record.version >= minVersion)
   }
 
@@ -214,15 +214,15 @@ export class CallChecker implements HistoryObserver {
   finish(names: readonly string[], unrecordedPrefix?: string): void {
     for (const check of this.#deferred) check()
     this.#order.finish(names)
-    const requested = new Set(names.map((name) => this.#keyOf(name)))
-    for (const key of this.#records.keysWithPrefix(this.#keyOf(''))) {
-      if (unrecordedPrefix !== undefined && key.startsWith(this.#keyOf(unrecordedPrefix))) continue
+    const requested = new Set(names.map((name) => this.#storedKeyOf(name)))
+    for (const key of this.#records.keysWithPrefix(this.#storedKeyOf(''))) {
+      if (unrecordedPrefix !== undefined && key.startsWith(this.#storedKeyOf(unrecordedPrefix))) continue
       this.#violations.require(requested.has(key), () => `${JSON.stringify(key)} is stored, but no client wrote it`)
     }
     for (const name of names) {
       const seen = new Set<string>()
       let tombstones = 0
-      for (const { value, version } of this.#records.recordsOf(this.#keyOf(name))) {
+      for (const { value, version } of this.#records.recordsOf(this.#storedKeyOf(name))) {
         if (value === null) {
           if (this.#deletes.get(name)?.known.has(version) !== true) tombstones++
           continue
@@ -262,7 +262,7 @@ export class CallChecker implements HistoryObserver {
    * Returns the value written to the key at this version, null for a delete, or undefined if there is no such record.
    */
   textAt(name: string, version: Version): string | null | undefined {
-    const record = this.#records.at(this.#keyOf(name), version)
+    const record = this.#records.at(this.#storedKeyOf(name), version)
     if (record === undefined) return undefined
     return record.value === null ? null : textOf(record.value)
   }

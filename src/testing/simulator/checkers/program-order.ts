@@ -28,7 +28,7 @@ interface ObservedVersion {
 export class ProgramOrderChecker {
   readonly #violations: Violations
   readonly #records: RecordsModel
-  readonly #keyOf: (name: string) => Key
+  readonly #storedKeyOf: (name: string) => Key
   /**
    * Who issued each write. Puts are identified by key and value, because values are unique, and deletes by key and
    * version.
@@ -39,10 +39,10 @@ export class ProgramOrderChecker {
   /** The reads per client and key, each with the newest version that it may reflect. */
   readonly #reads = new Map<string, ObservedVersion[]>()
 
-  constructor(violations: Violations, records: RecordsModel, keyOf: (name: string) => Key) {
+  constructor(violations: Violations, records: RecordsModel, storedKeyOf: (name: string) => Key) {
     this.#violations = violations
     this.#records = records
-    this.#keyOf = keyOf
+    this.#storedKeyOf = storedKeyOf
   }
 
   onCallEnded(call: EndedCall): void {
@@ -74,7 +74,7 @@ export class ProgramOrderChecker {
       version >= minVersion ||
       (version === 0 &&
         this.#records
-          .recordsOf(this.#keyOf(key))
+          .recordsOf(this.#storedKeyOf(key))
           .some((record) => record.value === null && record.version >= minVersion))
     this.#violations.require(
       seesOwnWrite,
@@ -85,7 +85,7 @@ export class ProgramOrderChecker {
 
   /** A read of an absent key has no version. It reflects at most the newest delete that has been applied by now. */
   #recordRead({ client, invoke, key, version }: EndedCall & { readonly version: Version }): void {
-    const newestDelete = () => this.#records.recordsOf(this.#keyOf(key)).findLast(({ value }) => value === null)
+    const newestDelete = () => this.#records.recordsOf(this.#storedKeyOf(key)).findLast(({ value }) => value === null)
     const reads = this.#reads.get(`${client} ${key}`) ?? []
     reads.push({ invoke, version: version === 0 ? (newestDelete()?.version ?? version) : version })
     this.#reads.set(`${client} ${key}`, reads)
@@ -104,7 +104,7 @@ export class ProgramOrderChecker {
   finish(names: readonly string[]): void {
     for (const name of names) {
       const newest = new Map<number | string, { readonly invoke: number; readonly suffix: string }>()
-      for (const { value, version } of this.#records.recordsOf(this.#keyOf(name))) {
+      for (const { value, version } of this.#records.recordsOf(this.#storedKeyOf(name))) {
         const suffix = value === null ? `@${version}` : `=${textOf(value)}`
         const issued = this.#issued.get(`${name}${suffix}`)
         if (issued === undefined) continue

@@ -103,16 +103,16 @@ class BuiltIns {
 function compileCheck(builtIns: readonly BuiltIn[]): () => boolean {
   // The generated code gets each constant as a parameter `c<index>`. So `c0` is `keys`, and `c1` is `getPrototypeOf`.
   const constants: unknown[] = [keys, getPrototypeOf]
-  const nameOf = (value: unknown) => {
+  const addConstant = (value: unknown) => {
     constants.push(value)
     return `c${constants.length - 1}`
   }
   const conditions = builtIns.flatMap(({ object, prototype, enumerable, writable }) => {
-    const name = nameOf(object)
+    const name = addConstant(object)
     return [
-      ...writable.map(({ key, value }) => `${name}[${JSON.stringify(key)}] === ${nameOf(value)}`),
+      ...writable.map(({ key, value }) => `${name}[${JSON.stringify(key)}] === ${addConstant(value)}`),
       `c0(${name}).length === ${enumerable.size}`,
-      `c1(${name}) === ${nameOf(prototype)}`,
+      `c1(${name}) === ${addConstant(prototype)}`,
     ]
   })
   const parameters = constants.map((_, at) => `c${at}`)

@@ -26,7 +26,7 @@ export function originsOfItems(before: readonly unknown[], after: readonly unkno
   if (typeof after[0] === 'object') {
     matcher.matchInOrder()
     matcher.matchBy(identityOf)
-    matcher.matchBy(keyOf)
+    matcher.matchBy(matchingKeyOf)
   } else matchPrimitives(matcher)
   matcher.matchNeighbours()
   return matcher.origins
@@ -36,10 +36,13 @@ function matchPrimitives(matcher: Matcher): void {
   const isShifted = matcher.maybeMatchShifted()
   if (isShifted) return
   const isInPlace = matcher.maybeMatchInPlace()
-  if (!isInPlace) matcher.matchBy(keyOf)
+  if (!isInPlace) matcher.matchBy(matchingKeyOf)
 }
 
-/** A cheap key: the item's `id` if it has one, and otherwise the item itself. `keyOf` also looks at the contents. */
+/**
+ * A cheap key: the item's `id` if it has one, and otherwise the item itself. `matchingKeyOf` also looks at the
+ * contents.
+ */
 function identityOf(item: unknown): unknown {
   return (item as { id?: unknown } | null | undefined)?.id ?? item
 }
@@ -158,7 +161,7 @@ class Matcher {
  * Identifies an item across versions of an array: by the key of a `[key, value]` pair, an `id`, or a hash of its
  * contents.
  */
-function keyOf(item: unknown): unknown {
+function matchingKeyOf(item: unknown): unknown {
   if (Array.isArray(item) && item.length === 2 && isIdentifier(item[0])) return item[0]
   if (isRecord(item) && isIdentifier(item.id)) return item.id
   return typeof item === 'object' ? hashOf(item, 0) : item

@@ -77,7 +77,7 @@ export function diffFields(stored: readonly Field[], after: readonly Field[]): F
   const before = stored.filter(({ path }) => !path.some(isDataKey))
   const oldKinds = kindsByPath(before)
   const retyped = after.flatMap((field) => {
-    const oldKind = oldKinds.get(keyOf(field.path))
+    const oldKind = oldKinds.get(pathKeyOf(field.path))
     // A field that now starts as null may well hold what it held before.
     return oldKind === undefined || oldKind === field.kind || field.kind === 'null' ? [] : [{ ...field, oldKind }]
   })
@@ -86,23 +86,23 @@ export function diffFields(stored: readonly Field[], after: readonly Field[]): F
 
 /** Returns all fields of both lists. Of a field that is in both, it takes the newer type. */
 export function mergeFields(older: readonly Field[], newer: readonly Field[]): Field[] {
-  return [...new Map([...older, ...newer].map((field) => [keyOf(field.path), field])).values()]
+  return [...new Map([...older, ...newer].map((field) => [pathKeyOf(field.path), field])).values()]
 }
 
 export function haveSameParent(a: Field, b: Field): boolean {
-  return keyOf(a.path.slice(0, -1)) === keyOf(b.path.slice(0, -1))
+  return pathKeyOf(a.path.slice(0, -1)) === pathKeyOf(b.path.slice(0, -1))
 }
 
 function missingFrom(kinds: ReadonlyMap<string, string>, fields: readonly Field[]): Field[] {
-  const hasParent = (path: FieldPath) => path.length === 1 || kinds.get(keyOf(path.slice(0, -1))) === 'object'
-  return fields.filter(({ path }) => !kinds.has(keyOf(path)) && hasParent(path))
+  const hasParent = (path: FieldPath) => path.length === 1 || kinds.get(pathKeyOf(path.slice(0, -1))) === 'object'
+  return fields.filter(({ path }) => !kinds.has(pathKeyOf(path)) && hasParent(path))
 }
 
 function kindsByPath(fields: readonly Field[]): Map<string, string> {
-  return new Map(fields.map(({ path, kind }) => [keyOf(path), kind]))
+  return new Map(fields.map(({ path, kind }) => [pathKeyOf(path), kind]))
 }
 
-function keyOf(path: FieldPath): string {
+function pathKeyOf(path: FieldPath): string {
   return JSON.stringify(path)
 }
 
@@ -124,7 +124,7 @@ export function applyBackfills(state: unknown, source: unknown, backfills: reado
  */
 export function applicableBackfills(backfills: readonly Backfill[], fields: readonly Field[]): readonly Backfill[] {
   const kinds = kindsByPath(fields)
-  return backfills.slice(0, backfills.findLastIndex(({ path }) => kinds.has(keyOf(path))) + 1)
+  return backfills.slice(0, backfills.findLastIndex(({ path }) => kinds.has(pathKeyOf(path))) + 1)
 }
 
 /** Whether a state has the object to which a field belongs, but not the field. */

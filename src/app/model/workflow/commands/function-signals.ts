@@ -38,7 +38,7 @@ export function queueSignal(ctx: RunContext, signal: Signal): void {
   expectName('the name of the signal', name)
   if (question !== undefined) expectId('question', question)
   if (atMs) throw new ValidationError(`the signal ${name}`, [{ path: ['at'], message: AT_ADVICE }])
-  const key = idempotencyKey === undefined ? undefined : keyOf(name, idempotencyKey, [data, question])
+  const key = idempotencyKey === undefined ? undefined : signalKeyOf(name, idempotencyKey, [data, question])
   if (key !== undefined && isRepeated(signal, key, run.function.signalKeys ?? [])) return
   expectReceiver(ctx, run, { name, question })
   const bytes = sizeInInbox(ctx, run, signal)
@@ -65,7 +65,7 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
   const { openUpdates, answeredUpdates } = run.function
   expectName('the name of the update', name)
   expectArgument('idempotencyKey', idempotencyKey, 'a string')
-  const key = keyOf(name, idempotencyKey, data)
+  const key = signalKeyOf(name, idempotencyKey, data)
   const [id] = key
   if (isRepeated(update, key, openUpdates) || isRepeated(update, key, answeredUpdates)) return id
   expectReceiver(ctx, run, { name, isUpdate: true })
@@ -160,6 +160,6 @@ function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal): number 
 }
 
 /** Returns the hash that identifies a signal or update, and the hash of its data. */
-function keyOf(name: string, idempotencyKey: string, data: unknown): SignalKey {
+function signalKeyOf(name: string, idempotencyKey: string, data: unknown): SignalKey {
   return [digest(name, idempotencyKey), hash(encode([data]).join())]
 }

@@ -63,7 +63,7 @@ export async function* readInitialStates(
 export async function* withStates(
   db: Holdfast,
   items: readonly SourceItem[],
-  keyOf: (id: string) => EntityKey,
+  entityKeyOf: (id: string) => EntityKey,
 ): AsyncGenerator<SourceItem[]> {
   for (let at = 0; at < items.length; at += STATES_PER_READ) {
     const part = items.slice(at, at + STATES_PER_READ)
@@ -72,7 +72,7 @@ export async function* withStates(
       .filter(({ bytes }) => !decode<StoredCommit>(bytes).deleted)
     const read = async (id: string) => {
       const revisions = commits.filter((commit) => commit.id === id).map(({ revision }) => revision)
-      return [id, await readStates(db, keyOf(id), revisions)] as const
+      return [id, await readStates(db, entityKeyOf(id), revisions)] as const
     }
     const states = new Map(await Promise.all(Array.from(new Set(commits.map(({ id }) => id)), read)))
     yield part.map((item) => {
