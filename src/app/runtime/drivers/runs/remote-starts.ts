@@ -12,13 +12,24 @@ import type { Dispatcher } from './dispatcher.js'
 import type { WorkerLink } from './task-attempt.js'
 
 /**
- * Handles the starts of versions that this host lacks, as during a deploy (decision 0186). A worker that has the version
- * parses the input and builds the graph. Until there is one, the sender waits.
+ * Starts a run of a workflow version that the run's owner, this host, does not have (decision 0186).
+ *
+ * Suppose that a deploy has replaced version 1 of a workflow by version 2, and that a caller with the old code still
+ * sends an input for version 1. Only the code of version 1 may parse that input and build the run's first steps. So this
+ * host looks for a worker that still has version 1:
+ *
+ * - If there is one, the start is *held*. It waits in this host's memory while the worker builds, and then runs with the
+ *   worker's result. The sender only notices a slower reply.
+ * - If there is none, the start is *deferred*. It fails with `UNAVAILABLE`, this host keeps nothing of it, and the sender
+ *   retries. In a deployed app, a runner meanwhile starts the release that has the version.
  */
 export class RemoteStarts {
   readonly #shard: Shard
   readonly #dispatcher: Dispatcher
-  /** Each build is valid only while the id has the run that it had then, or still none. */
+  /**
+   * What workers have built for the held calls. A build depends on the finished run that the call would replace, so
+   * `replaces` has the `startedAt` of that run, or is undefined if the id had no run.
+   */
   readonly #builds = new WeakMap<Call, { readonly replaces: number | undefined; readonly built: BuiltByWorker }>()
 
   constructor(shard: Shard, dispatcher: Dispatcher) {
@@ -26,27 +37,37 @@ export class RemoteStarts {
     this.#dispatcher = dispatcher
   }
 
+  /** Returns what a worker has built for the call, unless the id's run has changed since. */
   builtFor(run: RunState | undefined, call: Call): BuiltByWorker | undefined {
     const build = this.#builds.get(call)
     return build?.replaces === run?.startedAt ? build?.built : undefined
   }
 
-  /** Returns a failure that makes the sender retry, if the call needs a worker, and cannot be held for one. */
+  /**
+   * Returns the failure that defers the call, or null if the call can run or be held. Only the first call of a request
+   * can be held. A later one is deferred even if there is a worker, and is the first call when it is sent again.
+   */
   maybeDefer({ key, state }: EntityMachine, call: Call, { canHold }: { canHold: boolean }): Failure | null {
-    const start = this.#unbuiltIn((state as RunEntityState).run, call)
+    const start = this.#startNeedingWorker((state as RunEntityState).run, call)
     if (start === undefined) return null
     const hasWorker = this.#requestWorker(start.version) !== undefined
     if (hasWorker && canHold) return null
-    // The command refuses a child instead. Its parent then shows why it waits, and can be cancelled meanwhile.
+    // The start of a child run is let through, so that the command rejects it. Its parent then shows why it waits, and
+    // can be cancelled meanwhile.
     if (!hasWorker && start.isFromRun) return null
     return unavailable(missingStartVersionProblem(key.shard.type, start.version))
   }
 
-  /** Returns true if a worker must build the graph for the first call, and then calls `resume` later. */
+  /**
+   * Holds a request whose first call needs a worker's build, and returns whether it did. It calls `resume` when the
+   * build has arrived. If the worker cannot be asked, the call is deferred after all.
+   */
   maybeHold(id: string, run: RunState | undefined, { calls: [call], respond }: HeldCalls, resume: () => void): boolean {
-    const start = call && this.#unbuiltIn(run, call)
-    const builder = start && this.#requestWorker(start.version)
-    if (call === undefined || start === undefined || builder === undefined) return false
+    if (call === undefined) return false
+    const start = this.#startNeedingWorker(run, call)
+    if (start === undefined) return false
+    const builder = this.#requestWorker(start.version)
+    if (builder === undefined) return false
     const { type } = this.#shard.key
     const { input, messages, child, version } = start
     const encoded = encode({ input, messages, child } satisfies StartToBuild)
@@ -58,18 +79,24 @@ export class RemoteStarts {
     return true
   }
 
-  #unbuiltIn(run: RunState | undefined, call: Call): (NewRun & { readonly version: number }) | undefined {
+  /** Returns the run that the call would start, if this host cannot build it and no worker has done so yet. */
+  #startNeedingWorker(run: RunState | undefined, call: Call): (NewRun & { readonly version: number }) | undefined {
     const start = this.builtFor(run, call) === undefined ? newRunOf(call, run) : undefined
     const hosted = workflowOf(this.#shard.definition)
     if (start?.version === undefined || hosted.hostedVersions.has(start.version)) return undefined
+    // A caller may have built the graph itself.
     if (start.graph !== undefined && acceptsGraph(hosted, start.graph)) return undefined
     return { ...start, version: start.version }
   }
 
-  /** Workers have workflow functions and `fn`s, which are tasks too. They do not have graphs. */
+  /**
+   * Returns a worker that has this version, and the id of the task under which it has it. Workflow functions and `fn`s
+   * are tasks, so workers offer them. A graph is not a task, so its start is deferred until the owner has its version.
+   */
   #requestWorker(version: number): { worker: WorkerLink; task: string } | undefined {
     const { definition, key } = this.#shard
     const { workflowVersion } = workflowOf(definition)
+    // The two kinds of task have different forms of id. The hosted version shows which form this workflow has.
     const idOf = [functionTaskId, taskId].find(
       (id) => isTask(definition) && definition.id === id(key.type, workflowVersion),
     )
