@@ -7,7 +7,10 @@ interface FailedEntity {
   readonly key: { readonly id: string }
 }
 
-/** Describes the failure of an entity's code for its error group. The console has no page for a built-in entity but a run. */
+/**
+ * Describes an error of an entity's code, for the console's error groups. `source` lets the console link to the entity.
+ * It is set only for the user's entities and for runs, because the console cannot show other built-in entities.
+ */
 export function failureCauseOf({ shard, key }: FailedEntity, error: unknown): FailureCause {
   const { category, type } = shard.definition
   const source = category === 'entity' || category === 'workflow' ? { category, type, id: key.id } : undefined

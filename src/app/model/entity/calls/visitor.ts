@@ -42,8 +42,11 @@ export interface VisitorWait {
   readonly remainingMs: number
 }
 
-/** Says whose messages a host cannot keep up with: those of all clients, or of one client. */
-export type Lateness = 'everybody' | 'client'
+/**
+ * Says whose messages a host cannot keep up with. It is 'everybody' if many clients have work queued there, and
+ * otherwise 'client': the one client whose call has caused the late message.
+ */
+export type LateMessageScope = 'everybody' | 'client'
 
 /**
  * The workflow run for which a visitor's request was authorized. Its host checks this, because the run may have been
