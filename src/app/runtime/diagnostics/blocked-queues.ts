@@ -1,9 +1,9 @@
 /**
- * Finds the long queues of limits whose holders are failing. While the holders wait for their retries, nothing fails and
- * no task is queued, so no other check sees that nothing gets done.
+ * Finds the limits that have a long queue because the runs that hold their permits keep failing. While those runs wait
+ * for their retries, nothing fails and no task is queued, so no other check notices that the queue does not move.
  */
 import type { Holdfast } from '../../../client/types.js'
-import { type EntityKey, keys, parseIdIndexKey, type ShardKey } from '../../model/entity/rows.js'
+import { type EntityKey, keys, parseIdIndexKey, type RowKey, type ShardKey } from '../../model/entity/rows.js'
 import { LIMITER } from '../../model/limit/protocol.js'
 import { estimateLength } from '../../model/limit/queue.js'
 import type { LimiterState } from '../../model/limit/state.js'
@@ -12,8 +12,12 @@ import { readLimiter } from '../storage/inspect/limits.js'
 import { type RegisteredType, shardsOf } from '../storage/inspect/lists.js'
 import type { Problem } from './problems.js'
 
-/** Each queue costs the reads of its limiter and of a few runs. */
+/** Only this many queues of a shard are examined, because each costs the reads of its limiter and of a few runs. */
 const QUEUES_PER_SHARD_MAX = 8
+/** Limiter ids are strings, and in a tuple key every number sorts after every string. */
+const AFTER_ALL_LIMITER_IDS = 0
+/** A `QueuePosition` begins with a priority, which is a smaller number than this. */
+const AFTER_ALL_POSITIONS = Number.MAX_SAFE_INTEGER
 
 interface BlockedQueue {
   /** The id of the limiter, which is `name` or `name/key`. */
@@ -22,7 +26,7 @@ interface BlockedQueue {
   readonly holder: LimitHolder
 }
 
-/** Returns a problem for each of these workflows whose runs hold up a queue. It names the holder of the longest one. */
+/** Returns a problem for each of these workflows whose runs block a queue. It names a holder of the longest queue. */
 export async function readBlockedQueues(
   db: Holdfast,
   app: string,
@@ -48,22 +52,33 @@ function describeQueue({ limit, waiting, holder }: BlockedQueue, others: number)
   return `${holder.failure}; it holds the limit ${limit}, for which ${waiting.toLocaleString('en')} wait${alike}`
 }
 
-/** A queue is long if it has overflowed into rows. One key beyond the maximum shows that there are more. */
+/**
+ * Returns the shard's limiters whose queues are long, which means that they have overflowed from the limiter's state
+ * into rows. It returns up to one more than `QUEUES_PER_SHARD_MAX`, which shows the caller that the list is partial.
+ *
+ * The rows' keys are `[...prefix, limiterId, ...position, permit]`, and one limiter can have very many. So this is a skip
+ * scan: it reads one key, and then seeks past all other rows of that limiter.
+ */
 async function readLongQueues(db: Holdfast, shard: ShardKey): Promise<EntityKey[]> {
   const prefix = keys.index(shard, 'waiters')
-  const found: EntityKey[] = []
-  while (found.length <= QUEUES_PER_SHARD_MAX) {
-    const last = found.at(-1)
-    const start = last === undefined ? prefix : [...prefix, last.id, Number.MAX_SAFE_INTEGER]
-    const before = found.length
-    // Numbers sort after strings, so 0 is beyond all ids.
-    for await (const { key } of db.scan({ start, end: [...prefix, 0], limit: 1, keysOnly: true }))
-      found.push({ shard, id: parseIdIndexKey(key).id })
-    if (found.length === before) break
+  const end = [...prefix, AFTER_ALL_LIMITER_IDS]
+  const limiters: EntityKey[] = []
+  let start = prefix
+  while (limiters.length <= QUEUES_PER_SHARD_MAX) {
+    const id = await readFirstLimiterId(db, { start, end })
+    if (id === undefined) break
+    limiters.push({ shard, id })
+    start = [...prefix, id, AFTER_ALL_POSITIONS]
   }
-  return found
+  return limiters
 }
 
+async function readFirstLimiterId(db: Holdfast, span: { start: RowKey; end: RowKey }): Promise<string | undefined> {
+  for await (const { key } of db.scan({ ...span, limit: 1, keysOnly: true })) return parseIdIndexKey(key).id
+  return undefined
+}
+
+/** A queue is blocked if its limiter has holders, and all those that `readHoldersOf` samples are failing. */
 async function readIfBlocked(
   db: Holdfast,
   key: EntityKey,
