@@ -1,11 +1,7 @@
-/**
- * Decides which entities stay in a host's memory, and in which form.
- *
- * An entity is *dormant* if its type knows that it will not be needed soon. It is *pinned* while it cannot be evicted,
- * because it is busy or watched.
- */
+/** Decides which entities stay in a host's memory, and whether their states are kept decoded. */
 
 import { expectOptions } from '../../../common/base/arguments.js'
+import { assert } from '../../../common/base/assert.js'
 import type { MemoryOptions } from '../../model/app-types.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { AppPorts } from '../base/ports.js'
@@ -16,17 +12,32 @@ import { FeedBudget } from './watch/feed-budget.js'
 const EVICTION_TARGET_RATIO = 0.95
 const EVICT_AFTER_MS = 50
 /**
- * An entity that is used in more iterations of the event loop than this between two sweeps is hot, and stays unpacked
- * despite the budget.
+ * Once the budget for unpacked states is used up, an entity is hot if more than this many iterations of the event loop
+ * use its state between two sweeps. A hot entity stays unpacked despite the budget.
  */
 const USES_MAX = 4
 /**
- * A sweep packs idle states to free budget for others. Packing takes time, so it frees only this share of the budget.
+ * If the budget was exceeded, a sweep packs states that were not used since the previous sweep, to make room for
+ * others. Packing takes time, so it frees only this share of the budget.
  */
 const PACK_PER_SWEEP_RATIO = 1 / 16
 
-/** One entity counts for at most this share of `pinnedBytesMax`, so that one large fan-out gets nobody refused. */
+/** One entity counts for at most this share of `pinnedBytesMax`, so that one large fan-out causes no refusals. */
 const PINNED_SHARE_MAX = 1 / 4
+
+/**
+ * The states that eviction tells apart. An entity is in the first one whose condition holds.
+ *
+ * | State | Condition | A sweep evicts it | A host that is over its limits |
+ * |---|---|---|---|
+ * | watched | It has watchers or leases. | Never | Keeps it, and may refuse watches of further entities. |
+ * | busy | It has work in progress, such as an uncommitted change. | Never | Keeps it, and may refuse starts and put off timers. |
+ * | dormant | Its driver does not expect to need it soon, like a sleeping run. | If unused since the previous sweep | Evicts it first. |
+ * | idle | Otherwise | If unused for `idleMs` | Evicts it next. |
+ *
+ * Watched and busy entities are *pinned*. `Activation.isIdle` holds for the other two states.
+ */
+type EvictionState = 'watched' | 'busy' | 'dormant' | 'idle'
 
 /** Validates an app's `memory` option, and returns the limits with it applied. */
 export function withMemoryOptions(limits: AppLimits, options: MemoryOptions = {}): AppLimits {
@@ -43,8 +54,12 @@ export function withMemoryOptions(limits: AppLimits, options: MemoryOptions = {}
 }
 
 /**
- * Bounds the memory that a host's entities use. It packs (encodes) the states of rarely used entities, and evicts idle
- * and least recently used ones. Eviction writes nothing, because an idle entity is fully committed.
+ * Bounds the memory that a host's entities use, in two independent ways:
+ *
+ * - It evicts entities, according to their `EvictionState`. That writes nothing, because only an entity that is fully
+ *   committed can be evicted.
+ * - It packs (encodes) the states that do not fit into `unpackedBytesMax`. Any entity can be packed, even a pinned one,
+ *   and its next use unpacks it.
  */
 export class MemoryManager {
   /** The number of entities in memory. It is exact after a sweep, and an estimate until the next one. */
@@ -56,7 +71,7 @@ export class MemoryManager {
   isFullOfWork = false
   /** The same for the watched entities. */
   isFullOfWatchers = false
-  /** The alarms of all shards, as of the start of the last sweep or eviction, less those dropped since. */
+  /** How many alarms all shards had when the last sweep or eviction began, minus those that were dropped since. */
   #alarms = 0
   readonly #waitingForRoom: (() => void)[] = []
   #isEvicting = false
@@ -87,8 +102,10 @@ export class MemoryManager {
     this.#maybeEvictSoon()
   }
 
-  /** Removes an idle entity from memory. */
+  /** Removes a dormant or idle entity from memory. */
   evict(activation: Activation): void {
+    assert(!activation.isWatched, 'a watched entity is never evicted, or its watchers would miss changes')
+    assert(activation.isSettled, 'a busy entity is never evicted, or its next load would miss its work in progress')
     const { shard, key } = activation
     shard.evict(activation)
     this.activations--
@@ -112,7 +129,7 @@ export class MemoryManager {
     this.#justUnpacked.add(activation)
   }
 
-  /** Runs the periodic maintenance of every entity, packs or evicts idle ones, and recomputes the totals. */
+  /** Runs the periodic maintenance of every entity, packs or evicts unused ones, and recomputes the totals. */
   sweep(): void {
     const { clock, limits } = this.#ports
     const nowMs = clock.monotonicMs()
@@ -130,24 +147,25 @@ export class MemoryManager {
       for (const activation of shard.activations.values()) {
         activation.sweep(nowMs, retainedInFeeds)
         activation.uses = 0
-        if (activation.staysUnpacked && activation.usedMs < nowMs && bytesToPack > 0) {
+        if (activation.staysUnpacked && !wasUsedSinceLastSweep(activation, nowMs) && bytesToPack > 0) {
           activation.staysUnpacked = false
           bytesToPack -= activation.bytes
         }
         if (activation.staysUnpacked) this.#unpackedBytes += activation.bytes
         else activation.machine?.pack()
         isWatched ||= activation.isWatched
-        const { usedMs } = activation
-        const isUnneeded = usedMs < nowMs && isDormant(activation)
+        const isUnneeded = !wasUsedSinceLastSweep(activation, nowMs) && isDormant(activation)
         activation.chargedBytes = activation.memoryBytes
         this.activations++
         this.bytes += activation.chargedBytes
-        if (activation.isIdle && (isUnneeded || limits.exceeds('idleMs', nowMs - usedMs))) this.evict(activation)
+        const unusedForMs = nowMs - activation.usedMs
+        if (activation.isIdle && (isUnneeded || limits.exceeds('idleMs', unusedForMs))) this.evict(activation)
       }
       // Detect a lost claim. Otherwise watchers would keep waiting here while another host owns the shard.
       if (isWatched) shard.confirmOwnership(() => {})
     }
-    // Watchers may have left. Refused watches load nothing, and so would not cause the eviction that notices this.
+    // Only `#evictOldest` clears `isFullOfWatchers`, and it is normally caused by a load. But refused watches load
+    // nothing, so the host would go on refusing them after its watchers have left.
     if (this.isFullOfWatchers && !this.#isEvicting) this.#evictOldest()
     else this.#maybeEvictSoon()
   }
@@ -179,19 +197,20 @@ export class MemoryManager {
     this.activations = all.length
     this.bytes = all.reduce((sum, { chargedBytes }) => sum + chargedBytes, 0)
     this.#countAlarms()
-    for (const activation of inEvictionOrder(all.filter(({ isIdle }) => isIdle))) {
+    for (const activation of inEvictionOrder(all)) {
       const hasRoom =
         this.activations <= EVICTION_TARGET_RATIO * limits.activationsMax &&
         this.bytes <= EVICTION_TARGET_RATIO * limits.activationBytesMax
       if (hasRoom) break
-      this.evict(activation)
+      // The earlier evictions have called into drivers, so this entity's state is read again.
+      if (activation.isIdle) this.evict(activation)
     }
     this.#countPinned(all.filter(({ isIdle }) => !isIdle))
   }
 
   /**
-   * Decides whether the host is full. That is so only while eviction cannot keep it within its limit, so the two kinds
-   * of pinned entities may use each other's room.
+   * Decides whether the host is full of busy or of watched entities. `pinnedBytesMax` applies to each kind only if the
+   * host is still over its limit after an eviction. Until then, one kind may use the room that the other leaves.
    */
   #countPinned(pinned: readonly Activation[]): void {
     const { clock, limits } = this.#ports
@@ -212,13 +231,28 @@ export class MemoryManager {
   }
 }
 
+function evictionStateOf(activation: Activation): EvictionState {
+  if (activation.isWatched) return 'watched'
+  if (!activation.isSettled) return 'busy'
+  return isDormant(activation) ? 'dormant' : 'idle'
+}
+
 function isDormant({ machine, shard }: Activation): boolean {
   return machine !== null && shard.driver?.isDormant?.(machine) === true
 }
 
-/** Dormant entities go first, so that a stream of runs that only wait displaces no entity that visitors use. */
-function inEvictionOrder(idle: readonly Activation[]): Activation[] {
+/** `Activation.sweep` has just set `usedMs` to `sweepMs` if the entity was used. */
+function wasUsedSinceLastSweep({ usedMs }: Activation, sweepMs: number): boolean {
+  return usedMs >= sweepMs
+}
+
+/**
+ * Returns the entities that can be evicted: the dormant ones and then the idle ones, each least recently used first. So
+ * a stream of runs that only wait does not displace the entities that visitors use.
+ */
+function inEvictionOrder(all: readonly Activation[]): Activation[] {
   // Recently used entities have a `usedMs` of Infinity. The difference of two is NaN, which `|| 0` turns into a tie.
-  const byUse = idle.toSorted((a, b) => a.usedMs - b.usedMs || 0)
-  return [...byUse.filter(isDormant), ...byUse.filter((activation) => !isDormant(activation))]
+  const inState = (state: EvictionState) =>
+    all.filter((activation) => evictionStateOf(activation) === state).sort((a, b) => a.usedMs - b.usedMs || 0)
+  return [...inState('dormant'), ...inState('idle')]
 }
