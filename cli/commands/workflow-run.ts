@@ -126,7 +126,7 @@ export function inspectRunCommands(context: Context): Command[] {
   ]
 }
 
-/** The subcommands of `holdfast workflow` that change one run. All but `update` print the run afterwards. */
+/** The subcommands of `holdfast workflow` that change one run. All except `update` print the run afterwards. */
 export function changeRunCommands(context: Context): Command[] {
   /** Creates the action of a command whose arguments are a run, the name of a step, and a JSON value. */
   const withValue =
@@ -282,7 +282,7 @@ function showRun(
     if (missingWorkers !== null) terminal.note(`\n${missingWorkers}\n`)
     const { waitingFor } = description
     if (waitingFor) terminal.note(`\n${holderAdvice(waitingFor, await readLimitHolders(db, appName, waitingFor))}\n`)
-    // A step without a worker needs a host and no repair, as its error says.
+    // A step without a worker needs a host rather than a repair, as its error says.
     const lacksWorker = description.steps.some(({ hasNoWorker }) => hasNoWorker)
     if (description.status === 'stuck' && !lacksWorker) terminal.note(`\n${repairAdvice(description)}\n`)
   })

@@ -32,7 +32,7 @@ export function recoveriesWithoutKeys(recoveries: readonly RecoveryReport[]) {
 
 /**
  * Fetches a page from a node's monitoring port, and returns its probe result or Holdfast's own metrics, line by line.
- * Any HTTP status but 200 is an error, except for 503 from a health probe.
+ * Any HTTP status other than 200 is an error, except for 503 from a health probe.
  */
 export async function fetchPage(
   { address, path }: { address: string; path: string },

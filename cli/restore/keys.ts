@@ -20,7 +20,7 @@ import type { ItemOutcome, RestoreItem, RestoreOptions } from './types.js'
 
 const SPANS_PER_LOAD = 10_000
 
-/** Restores everything but entities: plain keys, the rows of tables and the values of buckets. */
+/** Restores everything except entities: plain keys, the rows of tables and the values of buckets. */
 export class KeyRestorer {
   readonly #db: Holdfast
   readonly #extract: BackupExtract

@@ -129,7 +129,7 @@ export class Views {
         watch.extent = { sequence: watch.extent.sequence }
         return this.#start(watch)
       }
-      // Closing the client ends its watches, which is no news to the page.
+      // Closing the client ends its watches, which the page already knows.
       if (code === 'CANCELLED') publish({ ...watch.state, isStale: true })
       else publish({ ...LOADING, error: error as ClientError })
       releaseWaiters(watch)

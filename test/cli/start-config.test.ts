@@ -79,7 +79,7 @@ describe('settings of start', () => {
     },
   )
 
-  it.each(OTHER_VARIABLES)('%s is known, and is no setting of a node', async (name) => {
+  it.each(OTHER_VARIABLES)('%s is known, and is not a setting of a node', async (name) => {
     expect(await readStartSettings({ file: null, env: { [name]: 'x' }, flags: {} })).toEqual({})
     expect(unknownVariables({ [name]: 'x' })).toEqual([])
   })

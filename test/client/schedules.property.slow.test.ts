@@ -108,7 +108,7 @@ it('calls of one client take effect in order, however they are executed and answ
       expect(verdict.kind).toBe('legal')
       // Also delivers late copies of abandoned requests.
       while (s.count() > 0) await s.waitOne()
-      // Nothing may be executed twice: a late answer is no reason to repeat a request.
+      // Nothing may be executed twice: a late answer is not a reason to repeat a request.
       for (const key of NAMES) {
         const written = cluster.written(raw(key))
         const abandoned = history

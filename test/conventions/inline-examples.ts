@@ -1,6 +1,6 @@
 // Type-checks the TypeScript that is written directly in Markdown (see "Write an example" in CONTRIBUTING.md).
 // Each block becomes a module, which imports the names that it uses without declaring them. The compiler reads the
-// declarations in dist instead of the sources, so it checks nothing but the blocks.
+// declarations in dist instead of the sources, so it checks nothing except the blocks.
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

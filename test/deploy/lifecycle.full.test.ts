@@ -455,7 +455,7 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
 
   describe("the shop's last day", () => {
     const query = (sql: string) => queryFolder(machine.path('shop-export'), sql)
-    /** The confirmed orders of all but the erased user. */
+    /** The confirmed orders of all except the erased user. */
     const keptOrders = () => confirmedOrders().filter((address) => !zenobia.confirmed.has(address))
 
     it('ends with an export that has each confirmed order, and no other', async () => {

@@ -193,7 +193,7 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
     expect(readinessProbe.initialDelaySeconds).toBeGreaterThan(30)
   })
 
-  it('starts nothing but the restore while `restore` is set, and keeps the volumes that the nodes will use', () => {
+  it('starts nothing except the restore while `restore` is set, and keeps the volumes that the nodes will use', () => {
     const resources = render({ ...EVERYTHING, restore: RESTORE })
     expect(new Set(resources.map(({ kind }) => kind))).toEqual(new Set(['Certificate', 'PersistentVolumeClaim', 'Job']))
     const kept = { annotations: { 'helm.sh/resource-policy': 'keep' } }

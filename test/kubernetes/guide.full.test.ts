@@ -227,7 +227,7 @@ describe.skipIf(problem !== null)(title, () => {
       expect(await operator.run('kubectl logs job/full-backup -c backup')).toMatch(/full backup of \d+ rows/)
     })
 
-    it('PodMonitors, whose settings reach the metrics of every pod but the console', async () => {
+    it('PodMonitors, whose settings reach the metrics of every pod except the console', async () => {
       for (const kind of ['PodMonitor', 'PrometheusRule']) await defineResource(kind, 'monitoring.coreos.com')
       await operator.upgrade(...valuesOf('Monitoring'))
       const login = '--cert certs/user-prometheus/tls.crt --key certs/user-prometheus/tls.key'

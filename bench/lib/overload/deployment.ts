@@ -25,7 +25,7 @@ export interface Deployment {
   /** Deploys the same code again, which replaces the hosts. */
   redeploy(): Promise<unknown>
   hostPids(): number[]
-  /** Counts the hosts that have started and ended. A process that only checks a release is no host. */
+  /** Counts the hosts that have started and ended. A process that only checks a release is not a host. */
   countEndedHosts(): Promise<number>
 }
 
@@ -37,7 +37,7 @@ interface DeployOptions {
 
 /**
  * Deploys an app. This process and the one node run on core 0. The runner and a single host share core
- * 1, and with the default scaling they get all cores but 0.
+ * 1, and with the default scaling they get all cores except 0.
  */
 export async function deployApp({ module, isScaled }: DeployOptions, scope: Scope): Promise<Deployment> {
   const name = isScaled ? 'scaled' : 'single'

@@ -118,7 +118,7 @@ export class Backend {
   async #ship(id: string): Promise<void> {
     const run: Run = this.#caller.app.getRun('order', id)
     await run.signal('ship', 'courier')
-    // A task that was on a stopping host may wait for the next one, so this is no single call.
+    // A task that was on a stopping host may wait for the next one, so this is not a single call.
     const result = await run.result({ timeout: '1m' }).catch(async (cause: Error) => {
       const reasons = await errorsOfStuckRuns(this.#caller.app)
       throw new Error([cause.message, ...reasons].join('; '), { cause })

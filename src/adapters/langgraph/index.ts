@@ -129,7 +129,7 @@ export class HoldfastSaver extends BaseCheckpointSaver {
   }
 
   /**
-   * Deletes all but the newest `keep` checkpoints of a thread, by default 1, and counts the deleted ones. The thread
+   * Deletes all except the newest `keep` checkpoints of a thread, by default 1, and counts the deleted ones. The thread
    * continues as before, also from an interrupt, but cannot travel back to them. A graph may be running on it. Checkpoints
    * from which a delta channel is rebuilt stay. If the call fails, repeat it.
    *

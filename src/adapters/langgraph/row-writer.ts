@@ -3,7 +3,7 @@ import type { SerializerProtocol } from '@langchain/langgraph-checkpoint'
 import type { BatchOperation, Holdfast } from '../../client/index.js'
 import type { Layout, StoredValue } from './layout.js'
 
-/** A list that grows at its end keeps all its chunks but the last, so each step stores up to this much again. */
+/** A list that grows at its end keeps all its chunks except the last, so each step stores up to this much again. */
 const CHUNK_BYTES = 32 * 1024
 /** This leaves half of a batch for the keys and the row. */
 const CHUNKS_PER_BATCH = 64

@@ -20,7 +20,7 @@ export interface SessionJson {
 interface Row {
   readonly id: string
   readonly data: string
-  /** It lacks an `expires` that moves, so that a renewal changes nothing but the row's TTL. */
+  /** It lacks an `expires` that moves, so that a renewal changes nothing except the row's TTL. */
   readonly cookie: string
 }
 

@@ -23,7 +23,7 @@ export class HttpError extends HoldfastError {
   }
 }
 
-/** Turns a request away for a reason that is no fault of the app, although its code could also mean one. */
+/** Turns a request away for a reason that is not the app's fault, although its code could also mean one. */
 export class RefusalError extends HoldfastError {}
 
 export function stoppingError(): HoldfastError {

@@ -1,5 +1,5 @@
 /**
- * The id that the server generates for a run names the caller who has started it. Such an id is no secret: anyone who
+ * The id that the server generates for a run names the caller who has started it. Such an id is not secret: anyone who
  * guesses the Idempotency-Key can compute it. So it is reserved for that caller, even before the run has stored its owner.
  */
 import { createHash } from 'node:crypto'

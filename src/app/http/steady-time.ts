@@ -6,7 +6,7 @@ const RATE_MIN = 0.98
 /**
  * Returns a function that follows an estimate of the cluster's time, but slows down instead of stepping back.
  *
- * A process that is no host estimates the time from heartbeats, and so can fall behind by a second at once. The keys of
+ * A process that is not a host estimates the time from heartbeats, and so can fall behind by a second at once. The keys of
  * its pages carry the time that it has told them before, and would be refused for being in the future.
  */
 export function steadyTime(clock: Pick<Clock, 'monotonicMs'>, estimateMs: () => number): () => number {

@@ -115,7 +115,7 @@ function describe(need: Need, declared: Permissions): string {
 
 function suggestFor(verb: KeyVerb, key: Key): string[] {
   if (!contains(APP_ROWS_SPAN, key)) return [suggestPermission(verb, key) ?? []].flat()
-  // Such a row belongs to another app, whose name is the first element that is no tag such as "$app".
+  // Such a row belongs to another app, whose name is the first element that is not a tag such as "$app".
   const elements: unknown[] = JSON.parse(formatKey(key)).flat()
   const app = elements.find((element) => typeof element === 'string' && !element.startsWith('$')) ?? 'APP'
   return [`call:${app}/*`, `view:${app}/*`]

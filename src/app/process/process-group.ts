@@ -14,7 +14,7 @@ import { once } from 'node:events'
  * (`kill -9 0`). It closes its copy of the IPC channel (file descriptor 3).
  */
 const GUARDED = `(trap '' TERM INT HUP; read _ <&4; kill -9 0) >/dev/null 2>&1 3>&- & exec "$@" 4<&-`
-/** Forks twice, so that the guard is no child of the command, which may wait until it has no children left. */
+/** Forks twice, so that the guard is not a child of the command, which may wait until it has no children left. */
 const GUARDED_COMMAND = `(trap '' TERM INT HUP QUIT USR1 USR2; (read _ <&4; kill -9 0) &) >/dev/null 2>&1; exec "$@" 4<&-`
 
 /**

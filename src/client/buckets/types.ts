@@ -188,7 +188,10 @@ export interface Bucket {
     ttl: Duration | Date | null,
     options?: BucketChangeOptions,
   ): Promise<{ updated: boolean; version: number }>
-  /** Iterates over entries in key order, loading one large value at a time. Each is whole, but they are no snapshot. */
+  /**
+   * Iterates over entries in key order, loading one large value at a time. Each is whole, but they do not form a
+   * snapshot.
+   */
   scan<T = unknown>(options?: BucketScanOptions): AsyncIterable<BucketEntry<T>>
   /**
    * Deletes the parts of values that were replaced, deleted or have expired, and of uploads that were abandoned. Clients

@@ -15,7 +15,7 @@ const RANGES_PER_SHARE = 4
 type ThrottleDeps = Pick<IdleWatchesDeps, 'clock' | 'limits' | 'rangeAt'>
 
 /**
- * Limits the concurrent requests with which watches open, which are all but their long polls. Otherwise thousands of
+ * Limits the concurrent requests with which watches open, but not their long polls. Otherwise thousands of
  * new watches would crowd out the client's other calls. A watch queues a bounded number of requests.
  */
 export class WatchThrottle {

@@ -23,7 +23,7 @@ export function estimateMemoryBytes(value: unknown, bytesMax: number): number {
 }
 
 function partsOf(container: object): readonly unknown[] {
-  // An array can have holes, and properties that are no items.
+  // An array can have holes, and properties that are not items.
   if (Array.isArray(container)) return Object.values(container)
   if (container instanceof Set) return [...container]
   if (container instanceof Map) return [...container.keys(), ...container.values()]

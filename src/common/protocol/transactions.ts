@@ -6,7 +6,7 @@ import type { CheckContext } from './operation.js'
 import { checkOrigin, type RequestOrigin } from './origin.js'
 
 // A transaction is a batch whose conditions validate its reads. Across ranges it uses two-phase commit (decision 0067):
-// every range but one *prepares* its part, and then an ordinary write in the remaining *home* range commits. Home is
+// every range except one *prepares* its part, and then an ordinary write in the remaining *home* range commits. Home is
 // the range that holds the *anchor*: the first key of the commit's writes, or else of its conditions.
 
 /** Identifies one attempt of a transaction: the origin of its commit, which is reserved before the prepares. */
@@ -43,7 +43,10 @@ export interface TransactionRead {
   readonly reserve: Priority | null
   /** Makes a get return empty values, because it only checks whether an earlier read is still current. */
   readonly omitValues: boolean
-  /** Whether the user may write a span. The receiving node sets it, and it is not sent. Absent if the caller is no user. */
+  /**
+   * Whether the user may write a span. The receiving node sets it, and it is not sent. Absent if the caller is not a
+   * user.
+   */
   readonly mayWrite?: (span: Span) => boolean
 }
 

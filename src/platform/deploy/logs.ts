@@ -57,7 +57,7 @@ export interface LogQuery {
   readonly run?: string | undefined
   /** Selects the lines of this level and of the more severe ones. */
   readonly level?: LogLevel | undefined
-  /** Selects the lines that contain this text, in any case. It is no pattern. */
+  /** Selects the lines that contain this text, in any case. It is not a pattern. */
   readonly text?: string | undefined
   /** Selects only the last so many stored lines. */
   readonly limit?: number | undefined

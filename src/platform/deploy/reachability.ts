@@ -5,7 +5,7 @@ import type { PlannedHost, RunnerHeartbeat, RunnerRow } from './rows.js'
 type NamedRunner = RunnerRow & RunnerHeartbeat & { readonly name: string }
 
 /**
- * Whether a client that dials `runner` would reject the certificate of a host, because that names nothing but other
+ * Whether a client that dials `runner` would reject the certificate of a host, because that names nothing except other
  * machines. Any further name, such as a wildcard or that of a service, may be the one that clients verify.
  */
 export function isCertifiedForOthers(

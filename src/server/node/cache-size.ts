@@ -6,7 +6,7 @@ const MiB = 1024 * 1024
 
 /**
  * Returns the configured cache size, or the default for this machine or container. The caches fill gradually, so a size
- * that does not fit would get the node killed hours after a successful start.
+ * that does not fit would make the kernel kill the node hours after a successful start.
  *
  * @throws INVALID_ARGUMENT if the size is out of bounds, or more than half of the memory.
  */

@@ -21,7 +21,7 @@ function isNewer(a: Descriptor, b: Descriptor): boolean {
 }
 
 /**
- * Whether the replica's role shows that a membership change is in progress. That holds for every role but 'voter', with
+ * Whether the replica's role shows that a membership change is in progress. That holds for every role except 'voter', with
  * one exception: the meta range keeps a permanent learner on each node where it has no voter.
  */
 export function hasTransitionalRole(

@@ -6,7 +6,7 @@ import { HoldfastError } from '../../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { eventsOf, openApp, STREAM } from './fixtures.js'
 
-/** Writes the chunks of each attempt. All but the last fail. */
+/** Writes the chunks of each attempt. All except the last fail. */
 const say = task('say', { backoff: { initial: 1 } }, ({ write, attempt }, attempts: unknown[][]) => {
   for (const chunk of attempts[attempt - 1]!) write(chunk)
   if (attempt < attempts.length) throw new Error('no')

@@ -129,7 +129,7 @@ it.each(CASES)('$name is found with its cause, until it is repaired', ({ cause, 
   }),
 )
 
-it('work that is merely in progress is no problem', () =>
+it('work that is merely in progress is not a problem', () =>
   scenario({ modules }, async ({ app, cluster }) => {
     await causes.outbox(app)
     await app.entity(Room, 'a').post('hi')

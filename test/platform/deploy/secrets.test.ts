@@ -11,6 +11,6 @@ it('a secret can be decrypted only with its key, and only for its app and name',
   await expect(key.decrypt({ ...variable, name: 'URL' }, encrypted)).rejects.toThrow('URL of shop cannot be decrypted')
 })
 
-it('a file that is no key is refused by name', () => {
+it('a file that is not a key is refused by name', () => {
   expect(() => new SecretsKey('hello', 'notes.txt')).toThrow('notes.txt is not a P-256 private key')
 })

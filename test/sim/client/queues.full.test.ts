@@ -50,7 +50,7 @@ class Queues {
     await this.cluster.runFor(300)
   }
 
-  /** Writes a queue, and deletes all but its last jobs, without ever scanning it. */
+  /** Writes a queue, and deletes all except its last jobs, without ever scanning it. */
   async drain(keyOf: KeyOf): Promise<void> {
     await this.write(range(0, DELETED + JOBS).map(keyOf), 'put')
     await this.write(range(0, DELETED).map(keyOf), 'delete')

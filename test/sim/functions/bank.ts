@@ -106,7 +106,7 @@ export class Bank {
     return receipt
   }
 
-  /** The body of all transaction steps. Nothing but the step itself keeps it from being applied twice. */
+  /** The body of all transaction steps. Only the step itself keeps it from being applied twice. */
   async transact(tx: Transaction, request: Request): Promise<Receipt> {
     const random = this.#random
     const receipt = this.#begin(request)

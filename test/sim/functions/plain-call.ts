@@ -112,7 +112,7 @@ export class PlainCall {
   readonly #stop: RunFacts['stop']
   readonly #open = new Map<string, OpenStep>()
   readonly #names = new Set<string>()
-  /** The steps that listen for handlers. They are no part of the history, so their names come from the journal. */
+  /** The steps that listen for handlers. They are not part of the history, so their names come from the journal. */
   readonly #listeners = new Set<string>()
   #hasStarted = false
   #stopReason: 'cancel' | 'timeout' | 'failure' | undefined

@@ -23,7 +23,7 @@ export const SIGNALS = ['north', 'south', 'east'] as const
 export const UPDATE = 'ask'
 export const MESSAGES = [...SIGNALS, UPDATE] as const
 
-/** A step that does work. All but children and `check`, which is an inline step, take an item from the bank. */
+/** A step that does work. All except children and `check`, which is an inline step, take an item from the bank. */
 export interface Work {
   readonly type: (typeof WORK_TYPES)[number] | 'child' | 'check'
   readonly id: number

@@ -61,7 +61,7 @@ it('a node is not ready while it lacks a range that was split off when it was do
     await db.cluster.transferLeader({ range: child, to: 2 })
     await writeBacklog(fixture)
     await sleep(10_000)
-    // Node 3 hears from every leader but that of the new range.
+    // Node 3 hears from every leader except that of the new range.
     blockLink(2, 3)
     cluster.restart(3)
     await sleep(15_000)

@@ -24,7 +24,7 @@ template:
             holdfast init --timeout 10m
             {{- range .Values.apps }}
             grant app-{{ .name }} host:{{ .name }}
-              {{- /* Kubernetes turns $$ into $, and the shell takes all but a single quote literally. */}}
+              {{- /* Kubernetes turns $$ into $, and the shell takes all except a single quote literally. */}}
               {{- range .permissions }} '{{ . | replace "'" "'\\''" | replace "$" "$$" }}'{{ end }}
             {{- end }}
             {{- with include "holdfast.deployedApps" . }}

@@ -41,7 +41,7 @@ const isReport = withFields({
   ),
 })
 
-/** Returns an entry for each live host but this process. A host that does not answer has an `error`. */
+/** Returns an entry for each live host except this process. A host that does not answer has an `error`. */
 export async function readOperations(router: Router, clock: Clock): Promise<HostOperations[]> {
   await router.directory.refresh()
   const hosts = [...router.directory.hosts.keys()].filter((host) => host !== router.directory.self)

@@ -53,7 +53,7 @@ export class PendingRequest extends WheelTimer {
   mayHaveRun = false
   /** Whether the user may have made the same call before. A host sheds a call without looking that up. */
   mayBeRetry = false
-  /** Whether a host that sheds this call fails it, although it is no visitor's own. */
+  /** Whether a host that sheds this call fails it, although it is not a visitor's own. */
   failsIfShed = false
   /** Whether an attempt of this query is in flight. */
   isPolling = false

@@ -37,7 +37,7 @@ export class LogCheck {
   revision = 0
   /** The pending work according to the rows added so far. Null before the first snapshot. */
   pending: PendingWork | null = null
-  /** By call id, when the call's idempotency key expires. After that, a call with the same id is no duplicate. */
+  /** By call id, when the call's idempotency key expires. After that, a call with the same id is not a duplicate. */
   readonly #keyExpiries = new Map<string, number>()
   /** Maps each call id seen so far to the revision of its commit. */
   readonly calls = new Map<string, number>()

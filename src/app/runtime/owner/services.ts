@@ -62,7 +62,7 @@ export interface ShardServices {
   readonly host: HostServices
   /** The user's code and options for the shard's entity type. */
   readonly definition: EntityDefinition
-  /** Returns the labels for the lines that are logged about an entity, or undefined if it is no run. */
+  /** Returns the labels for the lines that are logged about an entity, or undefined if it is not a run. */
   logFieldsOf(id: string): LogFields | undefined
   /** The app, the entity type and the shard number. */
   readonly key: ShardKey

@@ -66,7 +66,7 @@ async function appExists(db: Holdfast, app: string): Promise<boolean> {
 }
 
 /**
- * Whether the app may have forgotten work that it has done, and would do it again. That holds for every pause but an
+ * Whether the app may have forgotten work that it has done, and would do it again. That holds for every pause except an
  * operator's, because the data may then be older than what has really happened.
  */
 export function mayRepeatWork(pause: Pause | null): boolean {

@@ -32,7 +32,7 @@ export function createRecoveryRecord(
     (node) => !inventories.some((inventory) => inventory.node === node),
   )
   // Separate the nodes known to have existed from ids that are only fenced off as a precaution (see `possibleNodes`).
-  // Being in `peers` is no proof, because `peers` also lists the ids that earlier recoveries reserved.
+  // Being in `peers` is not enough, because `peers` also lists the ids that earlier recoveries reserved.
   const earlier = recoveryRecordsIn(inventories).flatMap((record) => record.lost)
   const seen = peers.filter(({ node, rejoins }) => rejoins.length > 0 || !earlier.some((each) => each.node === node))
   const known = new Set([...lost, ...knownLostNodes([...earlier, ...seen])])

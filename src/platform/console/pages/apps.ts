@@ -175,7 +175,7 @@ export async function readDeployment(request: ConsoleRequest, app: string): Prom
   return isDeployed ? readAppStatus(request.db, app, Date.now()) : null
 }
 
-/** Whether a runner starts a host when one is needed, so that having none is no problem. */
+/** Whether a runner starts a host when one is needed, so that having none is not a problem. */
 export function startsOnDemand(deployment: AppStatus | null): boolean {
   return deployment !== null && HEALTHY_STATES.includes(deployment.state)
 }

@@ -27,7 +27,7 @@ ${table(['Key', 'Value', 'Last written'], rows, 'No keys found.')}
   return { title: 'Data', body }
 }
 
-/** Reads a page of entries and the first entry of the next page. `start` is given for every page but the first. */
+/** Reads a page of entries and the first entry of the next page. `start` is given for every page except the first. */
 async function readEntries(db: Holdfast, prefix?: KeyInput, start?: KeyInput): Promise<Entry[]> {
   const selection: SpanOptions = prefix === undefined ? { keyType: 'all' } : { prefix }
   const span = storedSpan(selection)

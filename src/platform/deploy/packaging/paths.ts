@@ -12,7 +12,7 @@ export function isWithin(path: string, folder: string): boolean {
   return path === folder || path.startsWith(folder === '/' ? folder : `${folder}/`)
 }
 
-/** Follows links. Returns null if nothing is there, or if the text is no valid path. */
+/** Follows links. Returns null if nothing is there, or if the text is not a valid path. */
 export function locate(path: string): { path: string; stats: Stats } | null {
   try {
     const stats = statSync(path, { throwIfNoEntry: false })

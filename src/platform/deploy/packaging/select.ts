@@ -233,7 +233,7 @@ class Selector {
     return stubs
   }
 
-  /** A pattern that matches nothing is no error for the library that gets it. */
+  /** A pattern that matches nothing is not an error for the library that gets it. */
   #checkBuildPatterns(): void {
     const files = [...this.#files]
     for (const [pattern, module] of this.#buildPatterns) {

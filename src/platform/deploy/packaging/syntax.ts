@@ -21,7 +21,7 @@ export interface References {
   readonly readsSources: boolean
 }
 
-/** Loads the compiler, which nothing but a deploy needs. */
+/** Loads the compiler, which only a deploy needs. */
 export async function loadRolldown() {
   try {
     const [{ build }, { parseSync, Visitor }] = await Promise.all([import('rolldown'), import('rolldown/utils')])

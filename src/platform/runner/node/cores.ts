@@ -9,7 +9,7 @@ const SAMPLE_MS = 3_000
 
 /** What the meter reads of the operating system. */
 interface CpuSources {
-  /** Returns null if the file cannot be read, as on any system but Linux. */
+  /** Returns null if the file cannot be read, as on any system except Linux. */
   readFile(path: string): string | null
   /** For each core of the machine, for how long it has been idle since the boot. */
   idleMsByCore(): number[]

@@ -176,7 +176,7 @@ function spellingsOf(text: string): string[] {
   return [...new Set([text, ...quoted, encodeURIComponent(text)])]
 }
 
-/** Returns null for anything but a record, because an app can print the separator too. */
+/** Returns null for anything other than a record, because an app can print the separator too. */
 function parseRecord(json: string): OutputRecord | null {
   try {
     const { level, text, run, task, root } = JSON.parse(json)

@@ -1,7 +1,7 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 
 // The integer encodings in LevelDB's files. A varint stores seven bits per byte, lowest first, and sets the top bit of
-// every byte but the last. Fixed-size integers are little-endian.
+// every byte except the last. Fixed-size integers are little-endian.
 
 /** Reads an unsigned LEB128 integer, and returns it with the offset after it. Throws CorruptionError. */
 export function readVarint(bytes: Uint8Array, offset: number): { value: number; end: number } {

@@ -140,7 +140,7 @@ function unreadableIn({ unreadable }: SegmentImage, at: number, { length }: Batc
   return first === undefined ? null : { at: first, problem: 'cannot be read' }
 }
 
-/** Checks everything but the records: the batch's length, both TOCs and the padding. */
+/** Checks everything except the records: the batch's length, both TOCs and the padding. */
 function framingFault(
   { bytes }: SegmentImage,
   at: number,

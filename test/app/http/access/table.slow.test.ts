@@ -61,7 +61,7 @@ const trip = workflow(
 )
 const wakeUp = workflow('wake-up', { shards: 1 }, async () => {})
 
-/** The caller `banned` passes every check but this one. */
+/** The caller `banned` passes every check except this one. */
 function authorize({ caller, input }: HttpAccess): boolean {
   return caller !== 'banned' && [input].flat().every((value) => typeof value !== 'string')
 }

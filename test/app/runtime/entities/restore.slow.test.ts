@@ -149,7 +149,7 @@ describe('an erased state', () => {
     }),
   )
 
-  it('of another entity is no obstacle', () =>
+  it('of another entity is not an obstacle', () =>
     withList(async (fixture) => {
       const restore = await deleteAndSave(fixture)
       await fixture.app.entity(List, 'b').add('tea')

@@ -230,7 +230,7 @@ describe('right after an erasure', () => {
     expect(kindsIn(await cli(line))).toEqual([])
   })
 
-  it.each(ALL_KINDS)('no row but those of the logs and error groups holds the marked %s', async (kind) => {
+  it.each(ALL_KINDS)('no row except those of the logs and error groups holds the marked %s', async (kind) => {
     const rows = await rowsWith(fixture.root, MARKERS[kind])
     expect(rows.filter((name) => !/^(\$logs|\w+\/\/errors)\//.test(name))).toEqual([])
   })

@@ -87,7 +87,7 @@ describe('a child run', () => {
 })
 
 describe('a map', () => {
-  it('returns its results in order, and fails on anything but a list', () =>
+  it('returns its results in order, and fails on anything other than a list', () =>
     scenario({ modules: [naps, nap] }, async ({ app }) => {
       expect(await app.invoke(naps, [300, 100, 1])).toEqual([300, 100, 1])
       expect(await app.invoke(naps, [])).toEqual([])

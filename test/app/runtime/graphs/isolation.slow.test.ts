@@ -65,7 +65,7 @@ describe('a task that kills its process', () => {
   )
 })
 
-it('a task for which the watchdog kills the host on every attempt gets no neighbour stuck', () =>
+it('a task for which the watchdog kills the host on every attempt does not make its neighbours stuck', () =>
   scenario({ hosts: 0 }, async ({ app, cluster }) => {
     const db = cluster.client()
     const work = task('work', async ({ runId, attempt }, what: Work) => {

@@ -50,7 +50,7 @@ it('refuses promptly what pages send to one entity faster than it answers them',
 it('lets pages retry only a small part of a surge', () =>
   new LoadWorld(WORK_MS).run(async (world) => {
     const { socket, traffic } = world.serve()
-    // A call that follows a refused one to the same entity is sent again too, which is no retry.
+    // A call that follows a refused one to the same entity is sent again too, which is not a retry.
     const visit = (user: string) => socket(user, `at-${world.cluster.clock.nowMs()}`)
     const visits = await world.offer(3, visit, world.after(SURGE_MS))
     expect(traffic.calls / visits.length).toBeGreaterThan(1)

@@ -59,7 +59,7 @@ describe('the format of an app', () => {
       expect(await formatOf(cluster.db)).toBe(APP_FORMAT)
     }))
 
-  it('is no problem for a check of the app', () =>
+  it('is not a problem for a check of the app', () =>
     scenario({}, async ({ cluster: { db } }) => {
       expect(await checkApp(db, 'test')).toMatchObject({ problems: [], warnings: [] })
     }))

@@ -101,13 +101,13 @@ describe('a schedule that a self-managed host lacks', () => {
     }),
   )
 
-  it('is no problem while another host has it', () =>
+  it('is not a problem while another host has it', () =>
     scenario({ modules }, async (fixture) => {
       await fixture.cluster.host({ name: 'test', modules: [report] })
       expect(await problemsOf(fixture)).toBe('')
     }))
 
-  it.each(['delete', 'pause'] as const)('is no problem after a %s', (repair) =>
+  it.each(['delete', 'pause'] as const)('is not a problem after a %s', (repair) =>
     scenario({ modules }, async (fixture) => {
       await fixture.cluster.host({ name: 'test', modules: [report] })
       await fixture.hosts[0]!.close()

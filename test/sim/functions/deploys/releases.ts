@@ -15,7 +15,7 @@ export type Story = (typeof STORIES)[number]
 
 export interface Release {
   /**
-   * All code but `old` has a new handler, a higher limit in an update, new fields with defaults, and a step that has
+   * All code except `old` has a new handler, a higher limit in an update, new fields with defaults, and a step that has
    * moved within a loop. The name says whether a patch or a new version guards that move.
    */
   readonly code: 'old' | 'patch' | 'version' | 'unguarded'

@@ -39,7 +39,7 @@ export function describeRejection(code: string, details: unknown): string {
 
 /**
  * The rejection of a request to an entity that does not exist. It does not end a watch. A rejection that the view
- * itself throws ends any watch but a socket's, whatever its code.
+ * itself throws ends any watch except a socket's, whatever its code.
  */
 export class MissingEntityError extends RejectedError {
   constructor(details: unknown) {

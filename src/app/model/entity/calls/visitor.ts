@@ -30,7 +30,7 @@ export type Visitor = readonly [
 ]
 
 /**
- * Says that a visitor waits for some work, which therefore is no background work. Calls, messages and jobs pass this on
+ * Says that a visitor waits for some work, which therefore is not background work. Calls, messages and jobs pass this on
  * to other hosts. It is never stored.
  */
 export interface VisitorWait {

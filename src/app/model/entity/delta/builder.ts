@@ -1,6 +1,6 @@
 /**
  * Derives the delta of a reducer that has changed a state in place. A delta has one of these forms (see format.ts):
- * - Anything but an array is simply the new value. `replacementBy` wraps a new value that may be an array.
+ * - Anything other than an array is simply the new value. `replacementBy` wraps a new value that may be an array.
  * - `[edit, key, delta, key, delta, …]` changes some keys of a container.
  * - `[rearrange, start, length, pieces, …edits]` rebuilds a span of an array from old and new items.
  * - `[splice, start, end, inserted]` replaces a part of a string or of bytes.

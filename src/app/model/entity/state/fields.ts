@@ -42,7 +42,7 @@ export function fieldName({ path }: Pick<Field, 'path'>): string {
 }
 
 /**
- * A key that has a digit and is no identifier, such as `2027-01` or `7`, is data. It may come from the clock, so that
+ * A key that has a digit and is not an identifier, such as `2027-01` or `7`, is data. It may come from the clock, so that
  * unchanged code has another one tomorrow.
  */
 export function isDataKey(name: string): boolean {

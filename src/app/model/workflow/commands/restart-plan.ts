@@ -102,7 +102,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     .flatMap(([, turn]) => forgottenSignalsOf(turn, entries, withdrawnSteps))
     .filter((each) => !refused.has(each.step) && !requeued.some((signal) => signal.step === each.step))
   const isNamedWait = (name: string) => name === step && withdrawnSteps.get(name)?.type === 'signal'
-  // The children that earlier rounds have left behind are no part of this round.
+  // The children that earlier rounds have left behind are not part of this round.
   const lastOfEarlierRounds = allSteps(run).findLast(({ leftBehind }) => leftBehind)?.number ?? MAIN_STEP
   return {
     basis: { startedAt: run.startedAt, round, entries: entries.length },

@@ -32,7 +32,7 @@ export class ErrorDetailsRecorder {
   detailsOf(thrown: unknown, recorded: TaskFailure): ErrorDetails {
     try {
       const isError = typeof propertyOf(thrown, 'stack') === 'string'
-      // A thrown value that is no error, such as a string or a plain object, is stored whole if it fits.
+      // A thrown value that is not an error, such as a string or a plain object, is stored whole if it fits.
       const copy = isError ? null : this.#copyIfFits(thrown)
       if (copy !== null) return copy
       return typeof thrown === 'object' && thrown !== null ? this.#detailsOfObject(thrown, recorded) : {}

@@ -9,7 +9,7 @@ import type { TaskFailure } from '../api/types.js'
 import { impliedClassNames, setClassNames } from './error-classes.js'
 import { OMITTED_FIELDS } from './error-details.js'
 
-/** The inverse of `describeFailure`. A thrown value that was no error becomes one, with the same fields. */
+/** The inverse of `describeFailure`. A thrown value that was not an error becomes one, with the same fields. */
 export function rebuildError(failure: TaskFailure): Error {
   const { name, message, code, status, stack, cause, value } = failure
   const { classes = impliedClassNames(name), markers = [], fields = isRecord(value) ? value : {} } = failure

@@ -95,7 +95,7 @@ export const TOTALS = {
   mapConcurrency: (step) => step.spec.concurrency ?? 0,
   runningForwardTasks: (step) => isRunningTask(step) && isForwardStep(step),
   cancelledTasks: (step) => isRunningTask(step) && step.cancelReason !== undefined,
-  /** The steps that have not ended. That includes a function's main step, but no compensation. */
+  /** The steps that have not ended. That includes a function's main step, but not compensations. */
   unsettled: (step) => isForwardStep(step) && !isSettled(step),
   /**
    * The signals of a graph that have not come, and whose timeout would not fail the run. The graph completes without

@@ -98,7 +98,7 @@ function isDecided({ status, startedAt }: ActionStep): boolean {
 export function compensationChangedBy(run: RunState, source: number, value: unknown): ActionStep | undefined {
   const before = stepAt(run, source).value
   const takesValue = ({ spec }: ActionStep) => spec.inputs.some((it) => isEdge(it) && it.node === source && !it.after)
-  // `Object` lets this index a value that is no list, even null.
+  // `Object` lets this index a value that is not a list, even null.
   const changesItem = (item: number) => !isEqualValue(Object(before)[item], Object(value)[item])
   return compensationsOf(run).find((compensation) => {
     const step = undoneBy(run, compensation)

@@ -70,7 +70,7 @@ export class JournalCleaner {
 }
 
 /**
- * Erases all but the current and the previous round of a run, with their commits and output. It also erases the earlier
+ * Erases all except the current and the previous round of a run, with their commits and output. It also erases the earlier
  * runs with the same id. If this is interrupted, the next round or the run's retention completes it.
  */
 async function eraseOldRounds(shard: Shard, current: NewRound): Promise<void> {

@@ -37,7 +37,7 @@ export async function readDueWork(db: Holdfast, app: string, nowMs: number): Pro
     if (type.category === 'workflow') work.push(...workOf(type.type, { 'open runs': await countOpenRuns(db, type) }))
     if (type.category === 'consumer') {
       const { lag, missed, deadLetters } = await readConsumer(db, type)
-      // `lag` includes the missed commits, which were deleted before the consumer read them, and so are no work.
+      // `lag` includes the missed commits, which were deleted before the consumer read them, and so do not count as work.
       work.push(...workOf(type.type, { 'unread commits': lag - missed, 'dead letters': deadLetters.length }))
     }
     work.push(...(await readTimersAndMessages(db, type, nowMs)))

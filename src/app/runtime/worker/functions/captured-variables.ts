@@ -80,7 +80,7 @@ function signatureOf({ description, object }: ClosureScope): string {
 }
 
 /**
- * Follows a path by one property, without calling a getter. Anything but a plain object is returned as it is, so that
+ * Follows a path by one property, without calling a getter. Anything other than a plain object is returned as it is, so that
  * the path `items.push` stands for the array `items`.
  */
 function propertyOf(value: unknown, property: string): unknown {

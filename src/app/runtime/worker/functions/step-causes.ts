@@ -32,7 +32,10 @@ export class StepCauses {
    * run has stored the causes of replayed steps.
    */
   round = ''
-  /** Whether the function has received anything but the run's own input, and so may see something else after a restore. */
+  /**
+   * Whether the function has received anything other than the run's own input, and so may see something else after a
+   * restore.
+   */
   mayHistoryDiffer = false
   readonly #uses = new Map<string, number>()
   /** How many items the round's maps had, by the hash of their workflow and value. */

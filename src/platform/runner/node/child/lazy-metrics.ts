@@ -7,7 +7,7 @@ const LOAD_AT_EVENTS = 1_000
 
 type MetricEvent = (metrics: HostMetrics) => void
 
-/** Buffers a host's events until the first scrape, so that loading prom-client is no part of a cold start. */
+/** Buffers a host's events until the first scrape, so that loading prom-client is not part of a cold start. */
 export class LazyHostMetrics implements HostMetrics {
   readonly #app: string
   readonly #host: string

@@ -69,7 +69,7 @@ it('a number is the same subject as its text, so changing one to the other needs
   })
 })
 
-it('NaN is no subject, because every failed calculation would share it', () =>
+it('NaN is not a subject, because every failed calculation would share it', () =>
   withHost([flowOf((ctx) => ctx.step('charge', { subject: Number.NaN }, readKey))], async ({ app }) => {
     expect(await errorOf(app.invoke('flow'))).toMatch(/subject is NaN/)
   }))
