@@ -8,10 +8,11 @@
 
 /**
  * The WebSocket subprotocol. A server refuses any other, and says so in its first message. It stays as it is, because open
- * pages outlive upgrades: the protocol only grows, and a page sends something new only if the server's `hello` has offered it.
+ * web pages outlive upgrades: the protocol only grows, and a page sends something new only if the server's `hello` has
+ * offered it.
  */
 export const PROTOCOL = 'holdfast.v2'
-/** Starts the subprotocol that carries a token in base64url, because a page cannot set the headers of a handshake. */
+/** Starts the subprotocol that carries a token in base64url, because a web page cannot set the headers of a handshake. */
 export const TOKEN_PREFIX = 'holdfast.token.'
 /** In UTF-16 code units, so that a frame stays below 64 KiB in UTF-8. */
 const FRAME_LENGTH_MAX = 16_384
@@ -41,7 +42,7 @@ export interface RequestFields {
   /** The position after which output starts. */
   readonly position?: string | undefined
   readonly child?: string | undefined
-  /** The page still shows a value from an earlier attempt of this watch. */
+  /** The browser still shows a value from an earlier attempt of this watch. */
   readonly hasValue?: boolean
   /** The page of a list to query. */
   readonly cursor?: string

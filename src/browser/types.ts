@@ -25,7 +25,7 @@ export interface ClientOptions {
 
 /**
  * The state of a client's socket. It is `idle` while none is needed, and `connecting` also after a failure. It is
- * `refused` if the server has rejected the login, until `token` returns a new value, the page makes another request, or
+ * `refused` if the server has rejected the login, until `token` returns a new value, the browser makes another request, or
  * it calls `reconnect`.
  */
 export type ClientStatus = 'idle' | 'connecting' | 'connected' | 'refused' | 'closed'

@@ -1,4 +1,4 @@
-/** The HTTP route from which a page can load Holdfast's browser client. */
+/** The HTTP route from which a browser can load Holdfast's browser client. */
 
 import type { Exchange } from './exchange.js'
 import { type ByteRange, type Digest, digestOf, sendStatic } from './static-content.js'
@@ -7,7 +7,7 @@ export const CLIENT_PATH = '/-/client.js'
 
 let clientDigest: Promise<Digest> | undefined
 
-/** Serves `holdfast/browser` as one module, for pages without a bundler. */
+/** Serves `holdfast/browser` as one module, for web pages without a bundler. */
 export async function sendClient(exchange: Exchange): Promise<void> {
   const { CLIENT_MODULE } = await import('./generated/client-module.js')
   const bytes = Buffer.from(CLIENT_MODULE)

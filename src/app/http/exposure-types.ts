@@ -169,10 +169,10 @@ type RunApi<Target, Parts extends Listed> = {
   result: Field<Target, 'signature'> extends (input: never) => infer Result ? Result : never
   signals: Selected<Target, Parts, 'signals'>
   updates: { [Name in Parts['updates']]: UpdateApi<Field<PartsOf<Target>['updates'], Name>> }
-  /** A page reads these like views without parameters. */
+  /** A browser reads these like views without parameters. */
   published: { [Name in Parts['published']]: (state: never) => Field<PartsOf<Target>['published'], Name> }
   operations: Record<Parts['operations'], true>
-  /** What a page may pass when it starts a run. */
+  /** What a browser may pass when it starts a run. */
   startOptions: 'authorizeId' extends Parts['options'] ? { id: true } : object
 }
 

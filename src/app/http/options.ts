@@ -38,7 +38,7 @@ export interface AuthenticateContext<Native = unknown> extends RequestContext {
   readonly native: Native
 }
 
-/** Lets the pages of other sites use the API. */
+/** Lets the web pages of other sites use the API. */
 export interface CorsOptions {
   /** Origins such as `'https://app.example.com'`, or `['*']` for every site. */
   readonly origins: readonly string[]
@@ -102,7 +102,7 @@ export interface HttpHandlerOptions {
    */
   readonly clientLimits?: ClientLimits | undefined
   /**
-   * The other sites whose pages may use the API, the assets, and a gateway's `fetch`.
+   * The other sites whose web pages may use the API, the assets, and a gateway's `fetch`.
    * @defaultValue requests from other sites get 403
    */
   readonly cors?: CorsOptions | undefined

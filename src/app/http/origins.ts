@@ -3,7 +3,10 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { CorsOptions, HttpHandlerOptions } from './options.js'
 
 const PREFLIGHT_CACHE_SECONDS = 600
-/** The content types that a page can POST without a preflight. An invalid one counts too, as browsers parse leniently. */
+/**
+ * The content types that a web page can POST without a preflight. An invalid one counts too, as browsers parse
+ * leniently.
+ */
 const FORM_TYPE = /^[^/]*$|application\/x-www-form-urlencoded|multipart\/form-data|text\/plain/i
 
 /** Decides which websites may make requests. It prevents cross-site request forgery, and implements CORS. */
@@ -36,7 +39,7 @@ export class OriginPolicy {
 
   /**
    * Checks where the handshake of a WebSocket comes from. CORS does not cover it: a browser sends the visitor's
-   * credentials from any page, and lets that page read all replies.
+   * credentials from any web page, and lets that page read all replies.
    *
    * @throws HoldfastError `PERMISSION_DENIED`.
    */
@@ -102,7 +105,7 @@ export function expectOrigins({ publicOrigins = [], cors = { origins: [] } }: Ht
   }
 }
 
-/** Pages cannot forge Sec-Fetch-Site, and it stays correct when a proxy rewrites the Host. */
+/** Web pages cannot forge Sec-Fetch-Site, and it stays correct when a proxy rewrites the Host. */
 function isSameOrigin({ headers }: Request): boolean {
   return headers.get('sec-fetch-site') === 'same-origin'
 }

@@ -43,12 +43,12 @@ import {
   workerTimeouts,
 } from '../runtime/host/app.js'
 import { inCleanContext } from './async-context.js'
+import { freeBytesOf, gatewayLimitsFor, withBrowserLimits } from './browser-limits.js'
 import { refuseHostInFrameworkWorker } from './framework-worker.js'
 import { hostLimits, memoryWarnings } from './host-limits.js'
 import { GrpcHostNetwork } from './host-network.js'
 import { openTracer } from './monitoring/opentelemetry.js'
 import { HostProbes } from './monitoring/probes.js'
-import { freeBytesOf, gatewayLimitsFor, withPageLimits } from './page-limits.js'
 import { replaceHosts } from './process-hosts.js'
 import { refuseHostInRelease } from './release-process.js'
 import { sdkPaths } from './sdk-paths.js'
@@ -326,7 +326,7 @@ export async function startApp(
     operations: new OperationStats(),
     metrics: (metricsServer ?? deployment)?.metrics,
     tracer,
-    limits: withPageLimits(limits, deployment?.memoryMb),
+    limits: withBrowserLimits(limits, deployment?.memoryMb),
     isolation,
     generation: deployment?.generation,
     checksReplay: process.env.HOLDFAST_CHECK_REPLAY === '1',

@@ -88,7 +88,7 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
 
 /**
  * Configures an app for `holdfast deploy`. Make the result the default export of the file that exports the app's
- * functions, workflows and entities. An app without one gets the defaults. A page passes its type to `connect`.
+ * functions, workflows and entities. An app without one gets the defaults. Browser code passes its type to `connect`.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong.
  * @example

@@ -45,7 +45,7 @@ export interface WatchdogData extends WatchdogOptions {
 }
 
 const RUNNING_LENGTH = 2_048
-/** The size limit of a frame. Pages that are never written take no memory. */
+/** The size limit of a frame. The parts that are never written take no memory. */
 const INVOCATION_BYTES = 4 * 1024 * 1024
 const PULSE_MS = 100
 

@@ -15,7 +15,7 @@ const UNUSED_MS = 2_000
 /** The longest that a stopping host waits for its tasks. */
 export const GRACE_MS_MAX = 15 * 60_000
 export const UTILIZATION_TARGET = 0.7
-/** A host should have room for the pages of another that fails. */
+/** A host should have room for the browsers of another that fails. */
 export const FULLNESS_TARGET = 0.5
 /** The queued tasks of hosts whose event loops are less busy than this wait for slots or memory, and not for a core. */
 const CPU_BOUND_UTILIZATION = 0.5
@@ -111,7 +111,7 @@ export function backlogOf({ loads }: Situation, taskId: string): number {
   )
 }
 
-function hostsForPages({ loads }: Situation): number {
+function hostsForBrowsers({ loads }: Situation): number {
   const total = [...loads.values()].reduce((sum, { fullness = 0 }) => sum + fullness, 0)
   return Math.ceil(total / FULLNESS_TARGET)
 }
@@ -150,7 +150,7 @@ export class Autoscaler {
     const forTasks = hostsForTasks(situation)
     const pinned = hosts.filter(({ id }) => hasLongTask(situation, id)).length
     const forCpu = Math.max(forTasks.computing, staysOverloaded ? hosts.length + 1 : Math.min(forUtilization, target))
-    const forOtherReasons = Math.max(forTasks.waiting, hostsForPages(situation), pinned)
+    const forOtherReasons = Math.max(forTasks.waiting, hostsForBrowsers(situation), pinned)
     // A rollout runs new hosts beside the old ones for a while, which shows nothing about the cores that there are.
     const current = hosts.filter(({ generation }) => generation === plan.generation)
     const withCores = Math.max(target, current.length + hostsThatFit)

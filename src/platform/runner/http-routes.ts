@@ -125,7 +125,7 @@ export class HttpRoutes {
     const self = runners[0]!
     const views = this.#deps.runnerViews(app)
     const isBusy = (host: PlannedHost) => (reportOn(host, views)?.load?.utilization ?? 0) > UTILIZATION_TARGET
-    // A connection may be a page or a request. A new host should get the pages, but not all requests of a busy app.
+    // A connection may be a browser or a request. A new host should get the browsers, but not all requests of a busy app.
     const isShortOfCpu = hosts.some(isBusy)
     return hosts.map((host) => {
       const load = reportOn(host, views)?.load

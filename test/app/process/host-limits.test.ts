@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { task } from '../../../src/app/index.js'
 import { tasksIn } from '../../../src/app/model/workflow/api/task.js'
+import { gatewayLimitsFor, withBrowserLimits } from '../../../src/app/process/browser-limits.js'
 import { hostLimits, MEMORY_SHARES, memoryShareOf, memoryWarnings } from '../../../src/app/process/host-limits.js'
-import { gatewayLimitsFor, withPageLimits } from '../../../src/app/process/page-limits.js'
 import { withMemoryOptions } from '../../../src/app/runtime/owner/memory.js'
 
 const MiB = 1024 * 1024
@@ -32,9 +32,9 @@ it('a host with twice the budget holds twice as much', () => {
 it.each([
   [512, 1],
   [864, 2],
-])('the limits on pages and long polls with %i MiB follow the same budget', (memoryMb, budgets) => {
+])('the limits on browsers and long polls with %i MiB follow the same budget', (memoryMb, budgets) => {
   const { watchesMax, streamsMax, reservedWatches } = gatewayLimitsFor(memoryMb)
-  const { watchersMax } = withPageLimits(hostLimits(memoryMb), memoryMb)
+  const { watchersMax } = withBrowserLimits(hostLimits(memoryMb), memoryMb)
   expect([watchesMax, streamsMax, watchersMax]).toEqual([6_000, 3_200, 18_000].map((count) => budgets * count))
   expect(reservedWatches).toBeGreaterThanOrEqual(budgets * 1_400)
 })

@@ -76,7 +76,8 @@ const PER_CALLER = {
   cpuMsPerSecond: 100,
 }
 const PER_ADDRESS = {
-  // Half of this is for anonymous visitors. A thousand of them need more than a thousand, because a page that moves has two.
+  // Half of this is for anonymous visitors. A thousand of them need more than a thousand, because a browser that moves
+  // to another host briefly has two.
   connections: 2_500,
   ticksPerSecond: 5_000,
   feedsPerEntity: 1_200,

@@ -41,7 +41,7 @@ export class ChangeOrder {
     // Only a lower number is waited for, so that changes cannot wait for each other.
     const answer = after < n ? await this.#open.get(after) : undefined
     if (answer === 'outcome') return
-    // Otherwise the page would send its whole backlog again, outside of its retry budget.
+    // Otherwise the browser would send its whole backlog again, outside of its retry budget.
     if (answer === 'shed') throw shedError()
     throw new RefusalError('OUT_OF_ORDER', 'the preceding request has no outcome; send both again')
   }

@@ -37,6 +37,6 @@ export interface SocketHandshake {
   readonly address?: string | null | undefined
   /** The subprotocol that the transport has selected: the first one offered that starts with `holdfast.v`. */
   readonly protocol: string
-  /** Set if the transport refuses the client. A page cannot see the status of a handshake, so the session tells it. */
+  /** Set if the transport refuses the client. A web page cannot see the status of a handshake, so the session tells it. */
   readonly refusal?: HoldfastError | undefined
 }

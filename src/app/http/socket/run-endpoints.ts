@@ -34,7 +34,10 @@ import { sleep } from './view-retries.js'
 
 /** A wait for a result is made in steps of this length, after each of which the caller's access is checked again. */
 const RESULT_WAIT_MS = 10_000
-/** A page can ask for a result only once its start has been answered. So a run that it may await counts as awaited for this long. */
+/**
+ * A browser can ask for a result only once its start has been answered. So a run that it may await counts as awaited
+ * for this long.
+ */
 const PRESUMED_WAIT_MS = 2_000
 const SUCCESSOR_POLL_MS = 2_000
 
@@ -127,8 +130,8 @@ async function serveWatch(request: SocketRequest, { reuseId = 'never' }: Exposed
   await request.authorizeStream(publishedActionOf(request))
   let sent: unknown
   for await (const { value, hasChanged } of followPublished(request, targetOf(request), request.signal)) {
-    // The run has no value yet, but the page still shows one, from an earlier run or from before a restore. Act as if
-    // there were a successor, which makes the page drop its value and ask again.
+    // The run has no value yet, but the browser still shows one, from an earlier run or from before a restore. Act as if
+    // there were a successor, which makes the browser drop its value and ask again.
     if (!hasChanged && request.hasValue) return sendRunEnded(request)
     if (!hasChanged) continue
     request.hold(sizeOf(value, Number.POSITIVE_INFINITY))
@@ -145,7 +148,7 @@ async function serveWatch(request: SocketRequest, { reuseId = 'never' }: Exposed
   while (!request.signal.aborted && !(await hasSuccessor(request, sent)))
 }
 
-/** An empty list of edits tells the page that the run has ended, and that its value is the last one. */
+/** An empty list of edits tells the browser that the run has ended, and that its value is the last one. */
 function sendRunEnded(request: SocketRequest): void {
   request.pushJson('[]', false)
 }

@@ -11,7 +11,10 @@ import { FlushQueue } from './flush-queue.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
 import { type SessionDeps, SocketSession } from './session.js'
 
-/** At shutdown, pages are asked to reconnect this far apart on average, so that they take about half of the new host's time. */
+/**
+ * At shutdown, browsers are asked to reconnect this far apart on average, so that they take about half of the new
+ * host's time.
+ */
 const MOVE_GAP_MS = 25
 const SPREAD_MS_MAX = 30_000
 /** At shutdown, a client has this long to move. There may be no other server to move to. */

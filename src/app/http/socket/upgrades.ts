@@ -96,7 +96,7 @@ export class SocketUpgrades {
     this.deps.metrics?.onSocket(change)
   }
 
-  /** A page cannot see the response to a failed handshake, so a mistake in the setup is also logged, once. */
+  /** A web page cannot see the response to a failed handshake, so a mistake in the setup is also logged, once. */
   #explainOrdinaryRequest({ headers }: Request): HoldfastError {
     if (headers.has(ID_HEADER)) return new RefusalError('UNAVAILABLE', 'the handshake has already been refused')
     if (!headers.has('sec-websocket-key'))
@@ -196,7 +196,7 @@ class PendingUpgrade {
     })
     const giveUp = () => sink.destroy()
     const cancelTimer = clock.setTimer(limits.hookMs, giveUp)
-    // A page may leave while its handshake waits for a busy host.
+    // A browser may leave while its handshake waits for a busy host.
     socket.once('end', giveUp)
     this.#stopWaiting = () => {
       cancelTimer()
@@ -205,7 +205,7 @@ class PendingUpgrade {
     return response
   }
 
-  /** A page cannot see the status of a handshake, so the socket is opened, and the session sends the refusal. */
+  /** A web page cannot see the status of a handshake, so the socket is opened, and the session sends the refusal. */
   #refuse(refusal: HoldfastError): void {
     this.#complete(this.#handlers[0]!, { request: new Request('http://localhost'), native: undefined, refusal })
   }
@@ -232,7 +232,7 @@ function refusalFor(status: number): HoldfastError {
   if (status === 401 || (status >= 300 && status < 400)) return new HoldfastError('UNAUTHENTICATED', problem)
   if (status === 403) return new HoldfastError('PERMISSION_DENIED', problem)
   if (status === 429) return new HoldfastError('OVERLOADED', problem)
-  // These also stand for an overload, a pause, or a page that has left.
+  // These also stand for an overload, a pause, or a browser that has left.
   if ([408, 503, 504].includes(status)) return new RefusalError('UNAVAILABLE', problem)
   if (status >= 500) return new HoldfastError('UNAVAILABLE', problem)
   return new HoldfastError('NOT_FOUND', `${problem}; check that the handler is mounted at the URL given to connect`)

@@ -15,7 +15,7 @@ function isRetryable(code: keyof typeof errorCatalogue, op: string | undefined):
   const isWatch = op === 'watch' || op === 'live' || op === 'watchRun' || op === 'watchList'
   // A suspension lasts until an operator acts. Only a watch can wait that long.
   if (code === 'SUSPENDED') return isWatch
-  // During a deploy, a page may be newer than its server.
+  // During a deploy, a web page may be newer than its server.
   if (code === 'NOT_FOUND' && (isWatch || op === 'input')) return true
   return errorCatalogue[code].retry !== 'never'
 }

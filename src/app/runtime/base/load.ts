@@ -13,11 +13,11 @@ export interface HostLoad {
   /** By task id, the number of attempts that this host's workflow runs have waiting for a free worker. */
   readonly queued: Readonly<Record<string, number>>
   /**
-   * How much of its room for open pages the host has used, by the limit that is closest. At 1 it refuses watches or
+   * How much of its room for connected browsers the host has used, by the limit that is closest. At 1 it refuses watches or
    * sockets, or runs out of memory. Hosts of 0.5.0 do not report it.
    */
   readonly fullness?: number
-  /** The long polls that wait on this host. A watched list or view has one for each server of its pages. */
+  /** The long polls that wait on this host. A watched list or view has one for each server of its browsers. */
   readonly watchers?: number
   /** The DNS names and IP addresses in the certificate of its gateway, if that has TLS. */
   readonly certificateNames?: readonly string[]

@@ -200,7 +200,10 @@ export class UntypedEntityHandle {
   }
 }
 
-/** A page's `watch` takes a callback. Whoever passes one here never starts the iteration, so this must throw at once. */
+/**
+ * The browser client's `watch` takes a callback. Whoever passes one here never starts the iteration, so this must throw
+ * at once.
+ */
 function expectNoCallback(method: string, options: unknown, extra: readonly unknown[]): void {
   const surplus = typeof options === 'function' ? [options] : extra
   expectNoExtraArguments(method, surplus, 'read the updates with for await')

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import config, { Matchmaker, Room } from '../../../../docs/snippets/games/app.js'
 import { WATCH_BYTES } from '../../../../src/app/http/limits.js'
-import { gatewayLimitsFor } from '../../../../src/app/process/page-limits.js'
+import { gatewayLimitsFor } from '../../../../src/app/process/browser-limits.js'
 import { scenario, upTo } from '../../runtime/entities/fixtures.js'
 import { Board, SocketWorld, withSockets } from '../socket/fixtures.js'
 import { Page } from './page.js'

@@ -1,6 +1,7 @@
 /**
- * Derives the limits on open pages from the clients' share of a real host's memory (decision 0130). The share pays for
- * `reservedWatches`. Pages are most of what many apps hold, so further watches may borrow memory while it is free.
+ * Derives the limits on connected browsers from the clients' share of a real host's memory (decision 0130). The share
+ * pays for `reservedWatches`. Browsers are most of what many apps hold, so further watches may borrow memory while it
+ * is free.
  */
 import { type GatewayLimits, gatewayLimits, WATCH_BYTES } from '../http/limits.js'
 import type { AppLimits } from '../model/entity/limits.js'
@@ -11,7 +12,7 @@ const MiB = 1024 * 1024
 const DEFAULT_HOST = { shareBytes: Math.floor(52.8 * MiB), connections: 3_200, watches: 6_000 }
 /** Watches stop borrowing memory here, which leaves the rest to the work in progress. */
 const USABLE_MEMORY_RATIO = 0.85
-/** A poll outlasts its watch, so pages that move have two for a while. */
+/** A poll outlasts its watch, so a browser that moves to another server has two for a while. */
 const POLLS_PER_WATCH = 1.5
 
 /** The limits of the HTTP servers of a deployed host with `memoryMb`, or else of a process that calls `createApp`. */
@@ -28,7 +29,7 @@ export function gatewayLimitsFor(memoryMb?: number): GatewayLimits {
 }
 
 /** Adds the limits on a host's long polls, through all servers together. Half of them are for the watches of visitors. */
-export function withPageLimits(limits: AppLimits, memoryMb?: number): AppLimits {
+export function withBrowserLimits(limits: AppLimits, memoryMb?: number): AppLimits {
   const visitorPollsMax = Math.floor(POLLS_PER_WATCH * gatewayLimitsFor(memoryMb).watchesMax)
   return { ...limits, visitorPollsMax, watchersMax: Math.min(limits.watchersMax, 2 * visitorPollsMax) }
 }
