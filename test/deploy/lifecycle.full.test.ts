@@ -380,7 +380,8 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       const other = await cy.overview()
       await operator.run(steps.block('app check', { '--at': '--include-erased --at' }))
       await acme.logIn()
-      expect([await acme.overview(), await cy.overview()]).toEqual([before, other])
+      expect(await acme.overview()).toEqual(before)
+      expect(await cy.overview()).toEqual(other)
     })
 
     it('has its unique e-mail address again', async () => {

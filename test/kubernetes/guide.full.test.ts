@@ -265,7 +265,8 @@ describe.skipIf(problem !== null)(title, () => {
     it('upgrades the nodes, and only them', async () => {
       await operator.run(`ctr -n k8s.io images tag --force ${OLD} ${NEW}`)
       await underTraffic('upgrading the nodes', () => operator.upgrade(valuesOf('Upgrading Holdfast')[0]!))
-      expect([await imagesOf('node'), await imagesOf('runner')]).toEqual([Array(3).fill(NEW), [OLD, OLD]])
+      expect(await imagesOf('node')).toEqual(Array(3).fill(NEW))
+      expect(await imagesOf('runner')).toEqual([OLD, OLD])
     })
 
     it('upgrades the runners', async () => {

@@ -99,7 +99,9 @@ describe('GET /-/runs/NAME/ID/output', () => {
     const [child] = await parse(await get('grandparent/g/output'))
     const [grandchild] = await parse(await get(`grandparent/g/output?child=${child!.data.child}`))
     const [chunks] = await parse(await get(`grandparent/g/output?child=${grandchild!.data.child}`))
-    expect([child!.event, grandchild!.event, chunks!.data.chunks]).toEqual(['child', 'child', ['from the child']])
+    expect(child!.event).toBe('child')
+    expect(grandchild!.event).toBe('child')
+    expect(chunks!.data.chunks).toEqual(['from the child'])
   })
 
   it('takes under 8.5 bytes for a token of 5', async () => {

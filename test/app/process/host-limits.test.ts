@@ -35,7 +35,9 @@ it.each([
 ])('the limits on browsers and long polls with %i MiB follow the same budget', (memoryMb, budgets) => {
   const { watchesMax, streamsMax, reservedWatches } = gatewayLimitsFor(memoryMb)
   const { watchersMax } = withBrowserLimits(hostLimits(memoryMb), memoryMb)
-  expect([watchesMax, streamsMax, watchersMax]).toEqual([6_000, 3_200, 18_000].map((count) => budgets * count))
+  expect(watchesMax).toBe(budgets * 6_000)
+  expect(streamsMax).toBe(budgets * 3_200)
+  expect(watchersMax).toBe(budgets * 18_000)
   expect(reservedWatches).toBeGreaterThanOrEqual(budgets * 1_400)
 })
 

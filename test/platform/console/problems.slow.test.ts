@@ -224,10 +224,8 @@ it('reads no more with more entities', () =>
       return { scans: scans.mock.calls.filter(([options]) => JSON.stringify(options).includes('"room"')).length, rows }
     }
     await causes.timer(app)
-    expect([await costWith(20), await costWith(500)]).toEqual([
-      { scans: 9, rows: 1 },
-      { scans: 9, rows: 1 },
-    ])
+    expect(await costWith(20)).toEqual({ scans: 9, rows: 1 })
+    expect(await costWith(500)).toEqual({ scans: 9, rows: 1 })
     scans.mockRestore()
   }))
 

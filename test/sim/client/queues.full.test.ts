@@ -12,7 +12,7 @@ const JOBS = 12
 /** What one job may read on all nodes together. Crossing the deleted jobs even once takes 12,000 records. */
 const RECORDS_PER_JOB_MAX = 2_500
 
-type KeyOf = (index: number) => KeyInput
+type JobKeyOf = (index: number) => KeyInput
 const jobAt = (index: number): string => `q/${100_000 + index}`
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, at) => from + at)
 
@@ -51,9 +51,9 @@ class Queues {
   }
 
   /** Writes a queue, and deletes all except its last jobs, without ever scanning it. */
-  async drain(keyOf: KeyOf): Promise<void> {
-    await this.write(range(0, DELETED + JOBS).map(keyOf), 'put')
-    await this.write(range(0, DELETED).map(keyOf), 'delete')
+  async drain(jobKeyOf: JobKeyOf): Promise<void> {
+    await this.write(range(0, DELETED + JOBS).map(jobKeyOf), 'put')
+    await this.write(range(0, DELETED).map(jobKeyOf), 'delete')
   }
 
   async pop(query: ScanOptions): Promise<unknown> {
@@ -63,10 +63,10 @@ class Queues {
   }
 
   /** Takes the jobs, and checks their keys and the number of records that each one reads. */
-  async expectCheapJobs(take: (job: number) => Promise<unknown>, keyOf: (job: number) => unknown): Promise<void> {
+  async expectCheapJobs(take: (job: number) => Promise<unknown>, jobKeyOf: (job: number) => unknown): Promise<void> {
     for (const job of range(0, JOBS)) {
       const before = this.#recordsRead
-      expect(await this.cluster.run(() => take(job))).toEqual(keyOf(job))
+      expect(await this.cluster.run(() => take(job))).toEqual(jobKeyOf(job))
       await this.cluster.runFor(20)
       expect(this.#recordsRead - before, `the records read for job ${job}`).toBeLessThan(RECORDS_PER_JOB_MAX)
     }
@@ -110,9 +110,9 @@ describe('taking a job reads few deleted records', () => {
 
   it('from 40 queues in one range, which are also read together', async () => {
     const queues = await Queues.start()
-    const keyOf = (index: number): string => `q/${index % 40}/${100_000 + index}`
-    await queues.write(range(0, 4 * DELETED + 40).map(keyOf), 'put')
-    await queues.write(range(0, 4 * DELETED).map(keyOf), 'delete')
+    const jobKeyOf = (index: number): string => `q/${index % 40}/${100_000 + index}`
+    await queues.write(range(0, 4 * DELETED + 40).map(jobKeyOf), 'put')
+    await queues.write(range(0, 4 * DELETED).map(jobKeyOf), 'delete')
     const take = async (job: number) => {
       await queues.pop({ prefix: `q/${job}/`, limit: 20 })
       return (await queues.db.scanPage({ ...QUEUE, limit: 5 })).entries.length
@@ -199,15 +199,15 @@ describe('taking a job reads few deleted records', () => {
 
   it.each([false, true])('in transactions, which every replica validates (reverse: %s)', async (reverse) => {
     const queues = await Queues.start(3)
-    const keyOf = (index: number): string => jobAt(reverse ? DELETED + JOBS - index : index)
-    await queues.drain(keyOf)
+    const jobKeyOf = (index: number): string => jobAt(reverse ? DELETED + JOBS - index : index)
+    await queues.drain(jobKeyOf)
     const take = () =>
       queues.db.transaction(async (tx) => {
         const { key } = (await tx.scanPage({ ...QUEUE, limit: 1, reverse })).entries[0]!
         tx.delete(key)
         return key
       })
-    await queues.expectCheapJobs(take, (job) => keyOf(DELETED + job))
+    await queues.expectCheapJobs(take, (job) => jobKeyOf(DELETED + job))
   })
 
   it('with follower reads, and after a change of leader', async () => {

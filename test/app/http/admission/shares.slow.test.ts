@@ -114,7 +114,8 @@ describe('the rooms of the guide to games', () => {
       const ann = new Page(world, OFFICE, 'ann')
       watchRooms(ann, [99])
       await world.sleep(12_000)
-      expect([eve.served.size, ann.served.size]).toEqual([ROOMS_PER_CALLER, 1])
+      expect(eve.served.size).toBe(ROOMS_PER_CALLER)
+      expect(ann.served.size).toBe(1)
       expect([...eve.errors]).toEqual([expect.stringContaining('clientLimits.perCaller.ticksPerSecond')])
     }))
 

@@ -137,10 +137,12 @@ describe('a stopping host', () => {
       const [owner, other] = (await shardsOf(hosts[0]!)) === 1 ? hosts : hosts.toReversed()
       const closed = owner!.close()
       await cluster.clock.sleep(2_000)
-      expect([await shardsOf(owner!), await shardsOf(other!)]).toEqual([0, 1])
+      expect(await shardsOf(owner!)).toBe(0)
+      expect(await shardsOf(other!)).toBe(1)
       await results([...runs, ...(await startRuns(4, 10))])
       await closed
-      expect([owner, other].map((host) => starts.filter((each) => each === host).length)).toEqual([1, 5])
+      expect(starts.filter((host) => host === owner)).toHaveLength(1)
+      expect(starts.filter((host) => host === other)).toHaveLength(5)
     }))
 
   it('commits its last results even if all other hosts stop too', () =>

@@ -117,7 +117,8 @@ it.each([
     await post('ann', { key })
     queueRequests(world, 3_000)
     const response = await post('ann', { key })
-    expect([response.status, response.headers.get('retry-after')]).toEqual([503, '1'])
+    expect(response.status).toBe(503)
+    expect(response.headers.get('retry-after')).toBe('1')
     expect(await response.json()).toMatchObject({ code: 'OVERLOADED', mayHaveBeenApplied })
   }),
 )

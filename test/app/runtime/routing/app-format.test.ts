@@ -23,7 +23,8 @@ async function raiseFormat(db: Holdfast): Promise<void> {
 }
 
 it('the numbers of the protocols are those of 0.7.0, because they only grow', () => {
-  expect([HOST_PROTOCOL_VERSION, PROTOCOL]).toEqual([8, 'holdfast.v2'])
+  expect(HOST_PROTOCOL_VERSION).toBe(8)
+  expect(PROTOCOL).toBe('holdfast.v2')
 })
 
 describe('the format of an app', () => {
@@ -47,7 +48,8 @@ describe('the format of an app', () => {
   it('is stored once by hosts that start together', () =>
     scenario({ hosts: 0 }, async ({ cluster, app }) => {
       await Promise.all([cluster.host(HOST), cluster.host(HOST), cluster.host(HOST)])
-      expect([await formatOf(cluster.db), await app.entity(List, 'a').add(1)]).toEqual([APP_FORMAT, 1])
+      expect(await formatOf(cluster.db)).toBe(APP_FORMAT)
+      expect(await app.entity(List, 'a').add(1)).toBe(1)
     }))
 
   it('ends with the app', () =>
