@@ -20,14 +20,11 @@ export const claim = workflow('claim', async (ctx, id: string) => {
 const PERIOD_MS = 30 * 86_400_000
 
 export const subscription = workflow('subscription', async (ctx, input: { customer: string; due: Date }) => {
-  let { customer, due } = input
-  while (!ctx.shouldContinueAsNew) {
-    if (await ctx.waitForSignal('unsubscribe', { timeout: due })) return
-    const subject = `${customer} ${due.toISOString()}`
-    await ctx.step('bill', { subject }, (step) => api.post(`bill ${customer}`, step))
-    due = new Date(due.getTime() + PERIOD_MS)
-  }
-  return ctx.continueAsNew({ customer, due })
+  const { customer, due } = input
+  if (await ctx.waitForSignal('unsubscribe', { timeout: due })) return
+  const subject = `${customer} ${due.toISOString()}`
+  await ctx.step('bill', { subject }, (step) => api.post(`bill ${customer}`, step))
+  return ctx.continueAsNew({ ...input, due: new Date(due.getTime() + PERIOD_MS) })
 })
 
 export const auction = workflow('auction', async (ctx, firstEnd: Date) => {
