@@ -36,9 +36,8 @@ export function beginCancellation(run: FunctionRun, at: number): void {
 
 /** Call it for each turn, with the step whose outcome the turn has received and the steps that it has asked for. */
 export function trackCancellation(run: FunctionRun, delivered: StepState | undefined, asked: readonly NewStep[]): void {
-  const { cancellation, ending } = run.function
-  // Once the function has continued as new, only the branches that it has left behind still take turns.
-  if (cancellation === undefined || ending !== undefined) return
+  const { cancellation } = run.function
+  if (cancellation === undefined) return
   if (cancellation.stage === 'pending' && delivered !== undefined && rejectsAsCancelled(delivered))
     cancellation.stage = 'received'
   if (cancellation.stage === 'received' && asked.some(isCleanup)) cancellation.stage = 'lastRound'

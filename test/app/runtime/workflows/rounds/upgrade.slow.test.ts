@@ -31,7 +31,7 @@ async function setFormat({ cluster }: Scenario, format: number): Promise<void> {
 /** Returns the stored commits of a run as JSON. */
 async function commitsOf({ cluster }: Scenario, id: string): Promise<string> {
   const key = { shard: { app: 'test', type: 'import', number: 0 }, id }
-  const span = { start: keys.commit(key, 1), end: keys.commit(key, 1_000) }
+  const span = { start: keys.commit(key, 1_000), end: keys.commit(key, 0) }
   return JSON.stringify(await take(Number.POSITIVE_INFINITY, cluster.db.scan(span)))
 }
 
