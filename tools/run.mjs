@@ -164,6 +164,10 @@ const tasks = {
         about: 'an upgrade of apps with open work, and of their backups',
         program: `${BLACK_BOXES}/upgrade-app.js`,
       },
+      'write-fixture': {
+        about: 'saves what the previous release stores, for the tests of later ones',
+        program: `${BLACK_BOXES}/write-fixture.js`,
+      },
     },
   },
 }

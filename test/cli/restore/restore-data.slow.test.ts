@@ -7,11 +7,11 @@ import { connect } from '../../../src/client/index.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import { WAIT } from '../../support/wait.js'
 import { CliHarness } from '../harness.js'
+import { SAVED_BACKUP } from './saved-backup.js'
 import { type RunningShop, startShop } from './shop.js'
 import { addTenant, Cart, deleteTenant, intact, readTenant, userOf, users } from './tenants.js'
 
-const FROM_OLD = '--backup-key none --from 513c782a84171fbae6d29f444b145e33'
-const OLD_BACKUP = 'test/cli/restore/backup-0.4.0'
+const FROM_OLD = '--backup-key none --from 5646f1ee2a44d107255c47ca6e86b4bf'
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-restore-'))
 const location = join(folder, 'backups')
 let shop: RunningShop
@@ -78,8 +78,8 @@ describe('the runbook', () => {
   })
 })
 
-it('restores from a backup of Holdfast 0.4.0', async () => {
-  expect(await shop.holdfast(`backup restore-data ${OLD_BACKUP} ${FROM_OLD} ${selectorsOf('old')}`)).toMatchObject({
+it('restores from a backup of Holdfast 0.7.0', async () => {
+  expect(await shop.holdfast(`backup restore-data ${SAVED_BACKUP} ${FROM_OLD} ${selectorsOf('old')}`)).toMatchObject({
     exit: 0,
   })
   expect(await readTenant(shop, 'old')).toEqual(intact('old'))
@@ -87,7 +87,7 @@ it('restores from a backup of Holdfast 0.4.0', async () => {
 
 it('writes nothing if the backup is corrupt', async () => {
   const corrupt = join(folder, 'corrupt')
-  cpSync(OLD_BACKUP, corrupt, { recursive: true })
+  cpSync(SAVED_BACKUP, corrupt, { recursive: true })
   writeFileSync(join(corrupt, 'chunks', readdirSync(join(corrupt, 'chunks')).sort().at(-1)!), 'damaged')
   const result = await shop.holdfast(`backup restore-data ${corrupt} ${FROM_OLD} ${selectorsOf('old')}`)
   expect(result).toMatchObject({ out: '', err: expect.stringContaining('DATA_LOSS') })

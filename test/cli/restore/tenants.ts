@@ -1,4 +1,4 @@
-/** A shop with every kind of data for each tenant. backup-0.4.0/ is what Holdfast 0.4.0 backed up after `addTenant('old')`. */
+/** A shop with every kind of data for each tenant. */
 import { createHash } from 'node:crypto'
 import { type App, entity } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'

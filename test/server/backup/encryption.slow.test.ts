@@ -26,7 +26,7 @@ import { readDeployFile } from '../../deploy/manifests.js'
 import { ServerFixture } from '../support.js'
 import { startFakeS3 } from './fake-s3.js'
 
-const OLD_BACKUP = join(root, 'test/cli/restore/backup-0.4.0')
+const OLD_BACKUP = join(root, 'test/cli/restore/backup-0.7.0')
 const ADDRESS = 'Zenobia Quill, 12 Harbour Road'
 
 const fixture = new ServerFixture()
@@ -249,7 +249,7 @@ it('a restore says that it does not bring back the placement settings', async ()
   expect(out).toMatch(/Placement settings.* are not in backups/)
 })
 
-it('a backup of 0.4.0 is restored with the key `none`, with a warning', async () => {
+it('an unencrypted backup of 0.7.0 is restored with the key `none`, with a warning', async () => {
   const restored = await backup(`restore ${OLD_BACKUP} --backup-key none --data-dir ${newFolder()}`)
   expect(restored).toMatchObject({ exit: 0, err: expect.stringContaining('warning: without --backup-key') })
 })

@@ -1,13 +1,13 @@
 // A host keeps only the front of a long queue of tasks in memory. Users must not notice where the rest is.
-import { readFileSync } from 'node:fs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { fn, graph, type RunOptions, task, workflow } from '../../../../src/app/index.js'
-import { type HeartbeatRow, keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
+import type { HeartbeatRow } from '../../../../src/app/model/entity/rows.js'
 import { Dispatcher } from '../../../../src/app/runtime/drivers/runs/dispatcher.js'
 import { RunsDriver } from '../../../../src/app/runtime/drivers/runs/driver.js'
+import { loadRows } from '../../../support/saved-rows.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
 import { PRODUCTION, type Scenario, withHost } from '../workflows/fixtures.js'
-import { mailingOf, OLD_RUNS } from './old-backlog.js'
+import { mailingOf, SAVED_BACKLOG, SAVED_RUNS } from './saved-backlog.js'
 
 /** With one shard, the windows of a lane then take 8 attempts in all, and 2 of one fairness key. */
 const PENDING_MAX = 32
@@ -244,27 +244,21 @@ it('a run with more different tasks than the index lists finishes under a new ow
   return withHost([wide, ...tasks], run, { ...PRODUCTION, limits: { pendingTasksMax: 3 } })
 })
 
-it('a backlog that 0.6.0 has left moves to the new index, leaves the memory, and is worked off', () => {
+it('a backlog that 0.7.0 has left stays out of memory, and is worked off', () => {
   const provider = new Provider()
   const { mailing, send } = mailingOf((n) => provider.call(`${n}`))
-  const rows: [RowKey, base64: string][] = JSON.parse(
-    readFileSync('test/app/runtime/load/old-backlog-0.6.0.json', 'utf8'),
-  )
   const attempts = countAttempts()
   const run = async (scenario: Scenario) => {
-    const { db, clock } = scenario.cluster
-    // The rows are from the first seconds of another simulation.
-    await clock.sleep('5s')
-    for (const [key, value] of rows) await db.put(key, Buffer.from(value, 'base64'), { codec: 'msgpack', raw: true })
+    const { clock } = scenario.cluster
+    await loadRows(scenario.cluster, SAVED_BACKLOG)
     await scenario.addHost([mailing])
     await clock.sleep(EVICTED)
-    expect(await db.count({ prefix: keys.index({ app: 'test', type: 'mailing', number: 0 }, 'busy') })).toBe(0)
-    expect(attempts()).toBeLessThan(OLD_RUNS / 2)
+    expect(attempts()).toBeLessThan(SAVED_RUNS / 2)
 
     provider.recover(scenario)
     await scenario.addHost([send])
     await clock.sleep('70s')
-    expect(provider.calls.map((n) => Number(n) + 1).sort((a, b) => a - b)).toEqual(upTo(OLD_RUNS))
+    expect(provider.calls.map((n) => Number(n) + 1).sort((a, b) => a - b)).toEqual(upTo(SAVED_RUNS))
   }
   return withHost([], run, { ...PRODUCTION, limits: { pendingTasksMax: 3 } })
 })

@@ -1,12 +1,11 @@
-import { readFileSync } from 'node:fs'
 import { beforeAll, describe, expect, it, vi } from 'vitest'
 import { type Run, workflow } from '../../../../src/app/index.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { deployKeys, type HomeRow } from '../../../../src/common/base/app-keys.js'
+import { loadRows } from '../../../support/saved-rows.js'
 import { suspend, take } from '../entities/fixtures.js'
-import { mailingOf } from '../load/old-backlog.js'
-import { planOf } from '../workflows/changes/open-runs.js'
-import { codeOf } from '../workflows/changes/versions-0.6.0.js'
+import { mailingOf, SAVED_BACKLOG } from '../load/saved-backlog.js'
+import { OPEN_RUNS, planOf } from '../workflows/changes/open-runs.js'
 import { withHost } from '../workflows/fixtures.js'
 import { cleanUpAfter, OPTIONS, type Reads, rowsOf } from './measure.js'
 import { HELPERS, invoke, RUN_KINDS } from './run-kinds.js'
@@ -111,26 +110,17 @@ describe('retention', () => {
     )
   })
 
-  const { first, second } = codeOf()
   it.each([
-    ['workflows/changes/open-runs-0.4.0', 'plan', [planOf({ isChanged: false })]],
-    ['workflows/changes/open-runs-0.5.0', 'plan', [planOf({ isChanged: false })]],
-    ['workflows/changes/versions-0.6.0', 'plan', [...first, ...second]],
-    ['load/old-backlog-0.6.0', 'mailing', Object.values(mailingOf(async () => {}))],
+    [OPEN_RUNS, 'plan', [planOf({ isChanged: false })]],
+    [SAVED_BACKLOG, 'mailing', Object.values(mailingOf(async () => {}))],
   ])('leaves no row of the runs that an earlier release has stored in %s', (file, name, modules) =>
     withHost(
       [],
       async (scenario) => {
         const { cluster, addHost } = scenario
         const { db, clock } = cluster
-        const rows: [RowKey, base64: string][] = JSON.parse(readFileSync(`test/app/runtime/${file}.json`, 'utf8'))
-        // The rows are from the first seconds of another simulation.
-        await clock.sleep('20s')
-        for (const [key, value] of rows)
-          await db.put(key, Buffer.from(value, 'base64'), { codec: 'msgpack', raw: true })
+        const app = await loadRows(cluster, file)
         const hosts = [await addHost(modules)]
-        // The first client has the same id as in that simulation, so its calls would look like retries.
-        const app = await cluster.app({ name: 'test' })
         await clock.sleep('2s')
         for (const status of ['running', 'stuck'] as const)
           for await (const { id } of app.listRuns({ workflow: name, status })) await app.getRun(name, id).terminate()

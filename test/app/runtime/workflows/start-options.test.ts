@@ -1,13 +1,10 @@
-import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { type App, consumer, entity, fn, type RunOptions, task, workflow } from '../../../../src/app/index.js'
-import type { RowKey } from '../../../../src/app/model/entity/rows.js'
+import { loadRows } from '../../../support/saved-rows.js'
 import { errorOf } from '../entities/fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'
+import { agent, cart, later, SAVED_STARTS, Sender } from './saved-starts.js'
 
-const cartOf = (name: string) =>
-  workflow(name, { shards: 1 }, async (ctx, label: string) => [label, await ctx.waitForSignal('add')])
-const cart = cartOf('cart')
 const PEN = { name: 'add', data: 'pen' }
 
 interface Start {
@@ -54,7 +51,7 @@ const SENDERS: readonly [string, (scenario: Scenario, start: Start) => Promise<u
 ]
 
 describe.each(SENDERS)('a start by %s', (_, start) => {
-  it('takes its signal as withSignal, and refuses the forms of 0.6.0 instead of dropping them', () =>
+  it('takes its signal as withSignal, and refuses other forms instead of dropping them', () =>
     withHost([cart, Till, relay, sales], async (scenario) => {
       const attempt = (id: string, options: unknown) => start(scenario, { id, options: options as RunOptions })
       await attempt('correct', { withSignal: PEN, fairnessKey: 'acme' })
@@ -66,31 +63,16 @@ describe.each(SENDERS)('a start by %s', (_, start) => {
     }))
 })
 
-describe('the starts that 0.6.0 has stored', () => {
-  const later = cartOf('later')
-  const agent = workflow('agent', { shards: 1 }, async (ctx) => {
-    await ctx.send(cart, 'c').start('sent', { reuseId: 'ifEnded', withSignal: PEN, priority: 2 })
-    return ctx.waitForSignal('end')
-  })
-
-  /**
-   * The file has the rows that c5d8e734 left: a run of `agent` that waits for its signal, and a till whose outbox holds
-   * two starts of `later`, one with the option `signal` and one with a string for its fairness key.
-   */
+describe('the starts that 0.7.0 has stored', () => {
   function withStoredRows(body: (app: App) => Promise<void>): Promise<void> {
-    const text = readFileSync('test/app/runtime/workflows/start-options-0.6.0.json', 'utf8')
-    const rows: [RowKey, base64: string][] = JSON.parse(text)
     return withHost([], async ({ cluster, addHost }) => {
-      // The rows are from the first seconds of another simulation.
-      await cluster.clock.sleep('5s')
-      for (const [key, value] of rows)
-        await cluster.db.put(key, Buffer.from(value, 'base64'), { codec: 'msgpack', raw: true })
-      await addHost([cart, later, agent, Till])
-      await body(await cluster.app({ name: 'test' }))
+      const app = await loadRows(cluster, SAVED_STARTS)
+      await addHost([cart, later, agent, Sender])
+      await body(app)
     })
   }
 
-  it('replay under code that says withSignal', () =>
+  it('replay with their options', () =>
     withStoredRows(async (app) => {
       const run = app.getRun(agent, 'a')
       await run.signal('end', 'done')

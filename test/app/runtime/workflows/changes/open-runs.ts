@@ -1,9 +1,9 @@
-/**
- * The code of the runs in open-runs-*.json. Those files have the rows of their shard, as Holdfast 0.4.0 (e282fae8) and
- * 0.5.0 (8e6e91e8) stored them after `leaveOpen`. They must never be written again by a later release.
- */
+/** The code of the runs in open-runs-0.7.0.json, which Holdfast 0.7.0 has stored. */
 import { z } from 'zod'
 import { type App, RejectedError, workflow } from '../../../../../src/app/index.js'
+import { saveRows } from '../../../../support/saved-rows.js'
+
+export const OPEN_RUNS = 'test/app/runtime/workflows/changes/open-runs-0.7.0.json'
 
 const cents = z.number().transform((dollars) => 100 * dollars)
 const schemas = {
@@ -51,4 +51,13 @@ export async function leaveOpen(app: App): Promise<void> {
     await run.signal('tip', 3)
     await run.signal('pause')
   }
+}
+
+export function writeFixture(): Promise<void> {
+  return saveRows(OPEN_RUNS, async (cluster, app) => {
+    const host = await cluster.host({ name: 'test', modules: [planOf({ isChanged: false })] })
+    await leaveOpen(app)
+    await cluster.clock.sleep('1s')
+    await host.close()
+  })
 }
