@@ -12,6 +12,7 @@ import { parseConfig } from '../../src/app/process/define-app.js'
 import { hostLoadOf } from '../../src/app/runtime/host/app.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock as clock } from '../../src/client/real-ports.js'
+import { APP_FORMAT } from '../../src/common/base/library.js'
 import { silentLogger } from '../../src/common/base/ports.js'
 import { bundleApp } from '../../src/platform/deploy/bundle.js'
 import { manifestOf } from '../../src/platform/deploy/manifest.js'
@@ -201,6 +202,7 @@ async function deployInProcess(db: Holdfast, names: readonly string[]): Promise<
     memoryMb: 1_024 * names.length,
     publicKey: null,
     libraryVersion: bundle.libraryVersion,
+    appFormat: APP_FORMAT,
   }
   const runner = await startRunner({ db, clock, logger: silentLogger, processes, probe: createProbe() }, options)
   await Promise.all(names.map((app) => deploy({ db, clock, app }, bundle, { minHealthyTime: 0 })))

@@ -151,7 +151,7 @@ export function unknownVariables(env: Environment): string[] {
   return Object.keys(env).filter((name) => name.startsWith('HOLDFAST_') && env[name] !== undefined && !isKnown(name))
 }
 
-/** After the prefix, a variable may also be written in lower case or with dashes, which earlier releases have accepted. */
+/** After the prefix, a variable may also be written in lower case or with dashes. */
 function settingOf(variable: string): string | undefined {
   if (!variable.startsWith('HOLDFAST_')) return undefined
   const canonical = variable.toUpperCase().replaceAll('-', '_')

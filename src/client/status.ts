@@ -20,7 +20,7 @@ export interface NodeReport {
   readonly up: boolean
   /**
    * The ids of the ranges in which the node has not caught up since it started. It is not ready until this is empty.
-   * Undefined if it did not answer. A node of 0.6.0 always reports none.
+   * Undefined if it did not answer.
    */
   readonly catchingUp?: readonly number[] | undefined
   /**
@@ -28,7 +28,7 @@ export interface NodeReport {
    * acknowledges no writes, and must not be restarted before its data is saved. Undefined if it did not answer.
    */
   readonly lostFiles?: readonly string[] | undefined
-  /** Whether the node has too little disk space to help commit puts. Undefined if it did not answer. 0.6.0 reports false. */
+  /** Whether the node has too little disk space to help commit puts. Undefined if it did not answer. */
   readonly isDiskFull?: boolean | undefined
   /** How the node's listeners are secured. Undefined if it did not answer. */
   readonly security?: NodeSecurity | undefined

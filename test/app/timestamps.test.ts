@@ -140,7 +140,7 @@ describe('in a workflow function', () => {
     })
 
   expensive(it).each(WAITS)('%s with a timestamp stalls an open run until it is repaired', (_, wait) =>
-    // This string stores the step that version 0.6 has stored for the number.
+    // The first code passes a string, which is accepted, so that the run is open when the number is deployed.
     withHost([waiting(wait, `${TIMESTAMP}ms`)], async ({ app, cluster, hosts }) => {
       const run = await app.start('waiting')
       await cluster.clock.sleep('2s')

@@ -63,7 +63,7 @@ describe('settings of start', () => {
     expect(unknownVariables(env)).toEqual(['HOLDFAST_LISEN'])
   })
 
-  it.each(['HOLDFAST_data_dir', 'HOLDFAST_DATA-DIR'])('%s sets the directory, as it did in 0.6.0', async (name) => {
+  it.each(['HOLDFAST_data_dir', 'HOLDFAST_DATA-DIR'])('%s sets the directory', async (name) => {
     const env = { [name]: 'old' }
     expect(await readStartSettings({ file: null, env, flags: {} })).toEqual({ 'data-dir': 'old' })
     expect(unknownVariables(env)).toEqual([])

@@ -194,7 +194,7 @@ describe('init fails and creates nothing', () => {
 
 describe('the initial ranges of a cluster', () => {
   test('do not split a key group', () => {
-    const member = { clientAddress: 'a:1', peerAddress: 'a:2', pid: 1, token: 'one' }
+    const member = { clientAddress: 'a:1', peerAddress: 'a:2', pid: 1, token: 'one', rangeVersion: 1 }
     const splitAt = [encodeKey([['a'], 1]), encodeKey([['a'], 2])]
     const { ranges } = createBootstrapConfig(newClusterId(), [member], { replicas: null, splitAt })
     expect(ranges.slice(2).map(({ span }) => span.start)).toEqual([encodeKey([['a']])])
@@ -203,7 +203,7 @@ describe('the initial ranges of a cluster', () => {
   test('are rejected if they do not fit into one Raft entry', () => {
     const rangesFor = (count: number) => {
       const keys = Array.from({ length: count }, (_, at) => encodeKey(String(at).padEnd(4_000, '.')))
-      const member = { clientAddress: 'a:1', peerAddress: 'a:2', pid: 1, token: 'one' }
+      const member = { clientAddress: 'a:1', peerAddress: 'a:2', pid: 1, token: 'one', rangeVersion: 1 }
       return createBootstrapConfig(newClusterId(), [member], { replicas: null, splitAt: keys }).ranges
     }
     expect(rangesFor(200)).toHaveLength(202)

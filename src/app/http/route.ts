@@ -75,16 +75,7 @@ export function expectKnownParameters(
   query: URLSearchParams,
   own: readonly string[] = [],
 ): void {
-  const { parameters = [], viewArguments, stream } = description
-  // Earlier releases could stream patches instead of whole values. A client that still asks for them would misread the
-  // stream, so it is refused even if `own` has a parameter named `mode`.
-  const mode = query.get('mode')
-  if (stream === 'view' && (mode === 'patches' || mode === 'splices'))
-    throw invalidArgument(
-      'mode',
-      mode,
-      'no mode: a stream carries whole values, and holdfast/browser gets only changes',
-    )
+  const { parameters = [], viewArguments } = description
   const inQuery = parameters.filter((name) => name !== 'Idempotency-Key' && name !== 'Last-Event-ID')
   const known: string[] = viewArguments === undefined ? inQuery : ['args', ...inQuery]
   for (const name of query.keys()) {

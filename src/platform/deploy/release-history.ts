@@ -27,7 +27,7 @@ export async function readReleaseVersion({ db, app }: AppStore, release: number 
 }
 
 /** For a report, which must not fail. A malformed row counts as missing, and is reported by whoever needs the release. */
-export async function readIntactRelease({ db, app }: AppStore, release: number): Promise<ReleaseRow | undefined> {
+async function readIntactRelease({ db, app }: AppStore, release: number): Promise<ReleaseRow | undefined> {
   const entry = await db.getEntry<ReleaseRow>(deployKeys.release(app, release))
   return hasShape(entry?.value, isReleaseRow) ? entry?.value : undefined
 }

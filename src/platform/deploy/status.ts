@@ -4,11 +4,11 @@ import { describePause, type Pause, readHome } from '../../app/runtime/routing/h
 import type { Holdfast } from '../../client/types.js'
 import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
-import { describeUnfitRunner, outdatedReleaseProblem, whyCannotHost } from './library-version.js'
+import { describeUnfitRunner, whyCannotHost } from './library-version.js'
 import { explainPartition, explainWrongCertificate } from './reachability.js'
-import { readIntactRelease, readManifests, readReleaseVersion, taskProviders } from './release-history.js'
+import { readManifests, readReleaseVersion, taskProviders } from './release-history.js'
 import { readRequiredTasks } from './releases.js'
-import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
+import { type AppSpec, type Plan, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
 import { asSeenBy, type ReportedRunner, readRegistrations, withHeartbeat } from './runner-registry.js'
 import { readAppRows } from './spec.js'
 import type { AppStatus, AppStore } from './types.js'
@@ -142,9 +142,7 @@ async function plannedState(
   const crash = plan.crashes.find(({ hasRecovered, retryAt }) => !hasRecovered && nowMs < retryAt + CRASH_SHOWN_MS)
   if (crash !== undefined) {
     const times = crash.count === 1 ? 'once' : `${crash.count} times in a row`
-    const advice =
-      (await adviceOnTaskProvider({ db, app }, spec, crash.release)) ??
-      adviceOnCrash(app, plan, await readIntactRelease({ db, app }, crash.release))
+    const advice = (await adviceOnTaskProvider({ db, app }, spec, crash.release)) ?? adviceOnCrash(app, plan)
     return [
       'crashing',
       `on ${crash.runners.join(', ')}, a host of release ${crash.release} exited ${times}: ${crash.error}; ${advice}`,
@@ -160,7 +158,7 @@ async function plannedState(
 }
 
 /**
- * An earlier release is started for the tasks that only it has, and is refused after an upgrade of the runners.
+ * An earlier release is started for the tasks that only it has, and may crash like any other.
  * Its code cannot be fixed, and a rollback to it would stop the whole app. Returns null for any other release.
  */
 async function adviceOnTaskProvider(store: AppStore, spec: AppSpec, release: number): Promise<string | null> {
@@ -172,9 +170,7 @@ async function adviceOnTaskProvider(store: AppStore, spec: AppSpec, release: num
   return `${problem}. To continue them without it, export that code beside the new versions, and deploy again`
 }
 
-function adviceOnCrash(app: string, plan: Plan, release: ReleaseRow | undefined): string {
-  // The runner's error has the advice, and neither the logs nor a rollback would help.
-  if (release !== undefined && outdatedReleaseProblem(release.libraryVersion) !== null) return 'its data is kept'
+function adviceOnCrash(app: string, plan: Plan): string {
   const orRollBack = plan.failure?.obstacle ? '' : ` or run \`holdfast rollback ${app}\``
   return `see \`holdfast logs ${app}\`, then deploy a fix${orRollBack}`
 }

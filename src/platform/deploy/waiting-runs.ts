@@ -1,6 +1,5 @@
 /** Finds the open runs that wait after a rollback, because only a release that was rolled back has their code. */
 import { functionVersionOf, taskLabel } from '../../app/model/workflow/api/task-label.js'
-import { WORKFLOW_SCHEMA_VERSION } from '../../app/model/workflow/rows/run-format.js'
 import { listingOf } from '../../app/model/workflow/views/listing.js'
 import { readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { countRuns, searchRuns } from '../../app/runtime/storage/inspect/runs.js'
@@ -83,8 +82,7 @@ async function findRuns(
     const ids = candidates.splice(0, CONCURRENT_READS)
     const runs = await Promise.all(ids.map((id) => readRunIfPresent(store, { workflow, id })))
     for (const [at, run] of runs.entries())
-      if (run !== null && [...listingOf({ run }, run.startedAt, WORKFLOW_SCHEMA_VERSION).tags()].includes(task))
-        found.add(ids[at]!)
+      if (run !== null && [...listingOf({ run }, run.startedAt).tags()].includes(task)) found.add(ids[at]!)
   }
   return [...found].slice(0, wanted)
 }

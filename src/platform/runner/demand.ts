@@ -112,7 +112,7 @@ export function backlogOf({ loads }: Situation, taskId: string): number {
 }
 
 function hostsForBrowsers({ loads }: Situation): number {
-  const total = [...loads.values()].reduce((sum, { fullness = 0 }) => sum + fullness, 0)
+  const total = [...loads.values()].reduce((sum, { fullness }) => sum + fullness, 0)
   return Math.ceil(total / FULLNESS_TARGET)
 }
 

@@ -87,8 +87,6 @@ export class BackupRepository {
   async catalog(cluster?: string): Promise<BackupCatalog> {
     const names = await this.#store.list('manifests', '')
     const backups = backupsIn(names, manifestName)
-    // Format 1 kept its manifests in the folder 'layers'.
-    if (backups.length === 0 && (await this.#store.list('layers', '')).some(parseFileName)) throw this.#formatError(1)
     const [first, second] = new Set([cluster ?? [], backups.map((backup) => backup.cluster)].flat())
     if (second === undefined) return new BackupCatalog(backups, wallTimesIn(names))
     const problem = `${this.location} has backups of cluster ${second}, ${cluster ? 'and this is' : 'and of'} cluster ${first}`

@@ -1,8 +1,8 @@
 /**
  * The subfolders of a backup location. 'chunks' holds the data files, and 'manifests' one file per backup that lists
- * its chunks. 'layers' exists only in an older format, and is listed only to recognize and reject that format.
+ * its chunks.
  */
-export type BackupFolder = 'manifests' | 'chunks' | 'layers'
+export type BackupFolder = 'manifests' | 'chunks'
 
 /**
  * The storage that holds backups: a folder or an S3 bucket. Files are immutable. Every failure is a HoldfastError that

@@ -50,7 +50,7 @@ export function createBootstrapConfig(
     tokens,
     ranges: initialRanges(tokens, options),
     replicationFactor: options.replicas ?? DEFAULT_REPLICAS,
-    rangeVersion: Math.min(...members.map(({ rangeVersion = 1 }) => rangeVersion)),
+    rangeVersion: Math.min(...members.map(({ rangeVersion }) => rangeVersion)),
   }
 }
 

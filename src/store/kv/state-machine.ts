@@ -434,7 +434,7 @@ export class RangeStateMachine {
     checkRangeVersion(to, { known: this.#ports.rangeVersion, range: this.#bookkeeping.descriptor.range })
     const rangeVersion = Math.max(to, this.#bookkeeping.rangeVersion)
     const { rangeVersion: before, lastLogged } = this.#bookkeeping
-    // Earlier versions did not record the last write, which cannot be newer than the last change log record.
+    // Range version 1 does not record the last write, which cannot be newer than the last change log record.
     if (before < MERGE_RANGE_VERSION && rangeVersion >= MERGE_RANGE_VERSION)
       this.#bookkeeping = { ...this.#bookkeeping, lastWritten: lastLogged }
     this.#bookkeeping = { ...this.#bookkeeping, rangeVersion }

@@ -135,7 +135,7 @@ function unrecoverableRangeLoss({ recovered }: Wal, deps: MemberWalDeps): string
  * if the operator must decide.
  */
 function checkAgainstIdentity(
-  { directoryToken, incarnationCounter, rangeWatermark }: NodeRecord,
+  { directoryToken, incarnationCounter }: NodeRecord,
   deps: MemberWalDeps,
 ): string | HoldfastError | null {
   const { identity } = deps
@@ -144,9 +144,6 @@ function checkAgainstIdentity(
   if (directoryToken !== identity.token) {
     return mismatchError(deps, 'wal/ belongs to a different data directory than node.json, or was moved aside earlier')
   }
-  // Since 0.4, every start stores a watermark in a node's first WAL.
-  const hasRejoined = identity.rejoins.length > 0
-  if (incarnationCounter > 0 && rangeWatermark === undefined && !hasRejoined) return skippedReleaseError(deps)
   if (incarnationCounter > last + 1) {
     return mismatchError(
       deps,
@@ -167,14 +164,6 @@ function mismatchError(deps: MemberWalDeps, problem: string): HoldfastError {
     'FAILED_PRECONDITION',
     `the data directory ${dataDir} has inconsistent contents: ${problem}. Restore the original files` +
       (holdsOnlyCopy(deps) ? '. No other node has a copy of its data' : command),
-  )
-}
-
-function skippedReleaseError({ dataDir }: MemberWalDeps): HoldfastError {
-  return new HoldfastError(
-    'FAILED_PRECONDITION',
-    `the data directory ${dataDir} was last used by Holdfast 0.3 or earlier, and an upgrade must not skip a release. ` +
-      'Its data is unchanged: upgrade all nodes and apps with Holdfast 0.4 first, as the changelog describes',
   )
 }
 

@@ -293,12 +293,6 @@ describe('server-sent events', () => {
     expect(await events(1)).toEqual([['1', 'a']])
   })
 
-  it.each(['patches', 'splices'])('are refused to a client that expects %s instead of values', async (mode) => {
-    const { status, json } = await fetchJson(`GET /box/a/value?mode=${mode}`, { headers: STREAM })
-    expect(status).toBe(400)
-    expect(json).toMatchObject({ message: expect.stringMatching(`mode is "${mode}".*whole values`) })
-  })
-
   it('end with a failure event that clears the id, so that reconnecting gets the error status', async () => {
     const events = await listen('/box/hidden/value')
     await events(1)

@@ -44,7 +44,7 @@ test('a split point never separates a group, and is the requested key unless tha
 })
 
 test('the group of a key is its whole first element, and the first ranges of a cluster separate no group', () => {
-  const node = { clientAddress: 'a:1', peerAddress: 'a:2', pid: 1, token: 't' }
+  const node = { clientAddress: 'a:1', peerAddress: 'a:2', pid: 1, token: 't', rangeVersion: 1 }
   fc.assert(
     fc.property(tuples, tuples, (group, rest) => {
       const key = tupleKey(group, ...rest)

@@ -65,7 +65,7 @@ it('the visitors that a runner has turned away are shown, and are not in the row
   const { root } = fixture
   const read = await startConsoleAs(root)
   await callUntilShown(read)
-  const registration = { apps: null, memoryMb: 1, publicKey: null, libraryVersion: '0.7' }
+  const registration = { apps: null, memoryMb: 1, publicKey: null, libraryVersion: '0.7', appFormat: 8 }
   const heartbeat = { processes: [], isDraining: false, joinedAt: Date.now() }
   const unserved = [{ app: 'app', failed: 17, refused: 4 }]
   const writes = heartbeatWrites({ app: null, name: 'r' }, { ...heartbeat, unserved })

@@ -1,11 +1,10 @@
-// How deploys refuse runners and releases of a version that is no longer supported.
+// How deploys treat the runners and releases of earlier versions.
 import { expect, it } from 'vitest'
 import * as appSdk from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { rollback } from '../../../src/platform/deploy/operations.js'
-import { EMPTY_PLAN, EMPTY_SPEC, type RunnerRow } from '../../../src/platform/deploy/rows.js'
-import { planRollback } from '../../../src/platform/runner/rollback.js'
+import type { RunnerRow } from '../../../src/platform/deploy/rows.js'
 import { Model, SETTINGS } from '../../sim/serverless/model.js'
 import { APP, withRunner } from '../../sim/serverless/platform.js'
 
@@ -15,42 +14,26 @@ function program() {
   return { settings: SETTINGS, load: () => [cart] }
 }
 
-async function setLibraryVersion(db: Holdfast, release: number, libraryVersion: string | undefined): Promise<void> {
+async function setLibraryVersion(db: Holdfast, release: number, libraryVersion: string): Promise<void> {
   const key = deployKeys.manifest(APP, release)
   const { manifest } = (await db.get<{ manifest: object }>(key))!
   await db.put(key, { manifest: { ...manifest, libraryVersion } })
 }
 
-it('refuses a deploy while a runner of 0.3.0 could be given its hosts', () =>
+it('refuses a deploy while a runner of an earlier minor version could be given its hosts', () =>
   withRunner(async (platform) => {
     await platform.addMachine({ name: 'old' })
     const row = (await platform.db.get<RunnerRow>(deployKeys.runner('old')))!
-    await platform.db.put(deployKeys.runner('old'), { ...row, libraryVersion: '0.3' })
+    await platform.db.put(deployKeys.runner('old'), { ...row, libraryVersion: '0.7.0' })
     await expect(platform.deploy(program())).rejects.toThrow(/older than Holdfast \S+: old; upgrade the runners/)
   }))
 
-it.each([
-  ['0.5', '0.5'],
-  ['0.3', undefined],
-])('refuses a rollback to a release of %s', (version, stored) =>
+it('refuses a rollback to a release from before 0.7.0', () =>
   withRunner(async (platform) => {
     await platform.deploy(program())
-    await setLibraryVersion(platform.db, 1, stored)
+    await setLibraryVersion(platform.db, 1, '0.6')
     await platform.deploy(program())
-    await expect(rollback(platform.context())).rejects.toThrow(new RegExp(`Holdfast ${version}, .*deploy it again`))
-  }),
-)
-
-it('does not roll a crashing release back to one of 0.5', () =>
-  withRunner(async (platform) => {
-    const manifest = { ...(await platform.deploy(program())).manifest, libraryVersion: '0.5' }
-    const failure = { generation: 2, release: 2, error: 'boom', at: 0, rolledBackTo: null, obstacle: null }
-    const plan = { ...EMPTY_PLAN, generation: 2, served: 1, healthyRelease: 1 }
-    const failed = { spec: EMPTY_SPEC, plan, failure, manifests: new Map([[1, manifest]]), runners: [] }
-    expect((await planRollback(platform.context(), failed)).failure).toMatchObject({
-      rolledBackTo: null,
-      obstacle: expect.stringContaining('no longer supported'),
-    })
+    await expect(rollback(platform.context())).rejects.toThrow(/Holdfast 0\.6, .*deploy it again/)
   }))
 
 it('says how to finish the runs whose task is only in a release that the upgraded runner cannot load', () =>

@@ -53,7 +53,16 @@ it.each([
   [1_500, null],
 ])('an idle host that replaces one which was used %i ms ago is needed because: %s', (agoMs, reason) => {
   const plan = { ...EMPTY_PLAN, hosts: [{ id: 2, phase: 'ready', tasks: null } as PlannedHost] }
-  const load = { name: '', uptimeMs: 0, idleMs: 6_000, isDraining: false, running: {}, queued: {}, utilization: 0 }
+  const load = {
+    name: '',
+    uptimeMs: 0,
+    idleMs: 6_000,
+    isDraining: false,
+    running: {},
+    queued: {},
+    utilization: 0,
+    fullness: 0,
+  }
   const app = { plan, release: 2, manifest, providers: new Map(), loads: new Map([[2, load]]) }
   expect(reasonInUse({ ...app, nowMs: 60_000, wokenAt: 0, predecessorUsedAt: 60_000 - agoMs })).toBe(reason)
 })

@@ -17,5 +17,5 @@ it.each([
 ])('a host with $what asks for another: $asks', ({ held, load = {}, freeMb, asks }) => {
   const gateway = new Account('server', { ...UNLIMITED, connections: 11_000, memoryMb: 128 })
   Object.assign(gateway.held, held)
-  expect(fullnessOf(load, gateway, freeMb) > FULLNESS_TARGET).toBe(asks)
+  expect(fullnessOf({ fullness: 0, ...load }, gateway, freeMb) > FULLNESS_TARGET).toBe(asks)
 })

@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import { afterEach, expect, it } from 'vitest'
 import { withRepository } from '../../../src/server/backup/stores/open.js'
 import { restoreNode } from '../../../src/server/offline/restore.js'
+import { encodeChecksummedJson } from '../../../src/store/storage/checksummed-json.js'
 import { runHoldfast } from '../../cli/cli-process.js'
 import { ServerFixture } from '../support.js'
 
@@ -13,14 +14,15 @@ const root = fileURLToPath(new URL('../../../../', import.meta.url))
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
 
-it('backups of format 1 are rejected and left untouched', async () => {
+it('backups of an earlier format are rejected and left untouched', async () => {
   const folder = await fixture.folder()
   const location = join(folder, 'backups')
-  const manifest = `layers/${'1'.repeat(16)}-full-0-${'c'.repeat(32)}-00000000.json`
-  await mkdir(join(location, 'layers'), { recursive: true })
-  await writeFile(join(location, manifest), '{}')
+  const id = `${'1'.repeat(16)}-full-0-${'c'.repeat(32)}-00000000`
+  const manifest = `manifests/${id}.json`
+  await mkdir(join(location, 'manifests'), { recursive: true })
+  await writeFile(join(location, manifest), encodeChecksummedJson({ format: 3, id }))
   const message = expect.stringContaining(
-    `${location} has backups of format 1, but this version of Holdfast reads only format 4`,
+    `${location} has backups of format 3, but this version of Holdfast reads only format 4`,
   )
   const error = { code: 'FAILED_PRECONDITION', message }
 
@@ -36,7 +38,7 @@ it('backups of format 1 are rejected and left untouched', async () => {
     expect(await runHoldfast('backup', 'create', location, mode, '--endpoints', node!.client)).toMatchObject({
       err: message,
     })
-  expect((await readdir(location, { recursive: true })).sort()).toEqual(['layers', manifest])
+  expect((await readdir(location, { recursive: true })).sort()).toEqual(['manifests', manifest])
 })
 
 it('without the AWS SDK, an S3 location fails with the command that installs it', async () => {

@@ -484,6 +484,7 @@ describe('calls between nodes without a session', () => {
       others: [],
       initialMembers: [],
       incarnation: 1 as IncarnationId,
+      rangeVersion: 1,
     }
     const node = await listen(2, 0, { identify: () => found })
     expect(await callIdentify(`127.0.0.1:${node.port}`)).toEqual(found)

@@ -14,9 +14,9 @@ export interface HostLoad {
   readonly queued: Readonly<Record<string, number>>
   /**
    * How much of its room for connected browsers the host has used, by the limit that is closest. At 1 it refuses watches or
-   * sockets, or runs out of memory. Hosts of 0.5.0 do not report it.
+   * sockets, or runs out of memory.
    */
-  readonly fullness?: number
+  readonly fullness: number
   /** The long polls that wait on this host. A watched list or view has one for each server of its browsers. */
   readonly watchers?: number
   /** The DNS names and IP addresses in the certificate of its gateway, if that has TLS. */

@@ -38,12 +38,12 @@ export const isHomeRow = withFields({
 
 export const isHostRow = withFields({
   address: isString,
-  cluster: optional(isString),
-  protocols: optional(listOf(isCount)),
-  libraryVersion: optional(isString),
+  cluster: isString,
+  protocols: listOf(isCount),
+  libraryVersion: isString,
   entityTypes: listOf(withFields({ type: isString, schemaVersion: isCount, indexes: optional(isStrings) })),
   taskIds: isStrings,
-  schedules: optional(isStrings),
+  schedules: isStrings,
   planned: optional(withFields({ id: isCount, generation: isCount })),
   livenessTimeoutMs: isNumber,
   silentSinceMs: orNull(isNumber),

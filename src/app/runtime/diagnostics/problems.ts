@@ -265,7 +265,7 @@ async function findFailingSchedules({ db }: ProblemQuery, { app }: RegisteredTyp
 /** Finds the schedules that no self-managed host has, although one runs their workflow. */
 async function findLeftoverSchedules({ db }: ProblemQuery, { app }: RegisteredType): Promise<Finding[]> {
   const [{ generation, schedules }, registry] = await Promise.all([readSchedulerState(db, app), readRegistry(db, app)])
-  const hosts = [...registry.hosts.values()].filter((host) => host.silentSinceMs === null && host.schedules)
+  const hosts = [...registry.hosts.values()].filter((host) => host.silentSinceMs === null)
   const types = hosts.flatMap(({ entityTypes }) => entityTypes.map(({ type }) => type))
   const names = hosts.flatMap((host) => host.schedules)
   const leftovers = [...schedules.values()].filter(

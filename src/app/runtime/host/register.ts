@@ -7,7 +7,6 @@
  * `live field score`.
  */
 
-import type { BatchOperation } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import {
   type ConsumerDefinition,
@@ -16,8 +15,6 @@ import {
   isConsumer,
 } from '../../model/consumer/consumer.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import { EMPTY_CATALOG, INDEX_FORMAT, type IndexCatalog } from '../../model/entity/indexes/catalog.js'
-import { indexKeys } from '../../model/entity/indexes/rows.js'
 import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
 import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
 import { type EntityTypeRow, keys } from '../../model/entity/rows.js'
@@ -31,9 +28,7 @@ import {
 } from '../../model/entity/state/fields.js'
 import { cloneValue, expectSynchronous } from '../../model/entity/values/values.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
-import { RUN_FORMAT_MIN } from '../../model/workflow/rows/run-format.js'
 import type { AppPorts } from '../base/ports.js'
-import { isIndexCatalog, readChecked } from '../base/row-shapes.js'
 import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
 import { expectSameOrigin, writeOrigins } from '../storage/consumers/source.js'
@@ -51,8 +46,7 @@ type RegistrationPorts = Pick<AppPorts, 'db' | 'logger' | 'random' | 'generation
  * the number of shards if the code leaves it open.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
- * if its entities lack a state field that was added without a new version and a migration, or if it is a workflow that
- * the previous release of Holdfast has never hosted (decision 0117).
+ * or if its entities lack a state field that was added without a new version and a migration.
  */
 export async function registerEntityType(
   ports: RegistrationPorts,
@@ -61,10 +55,9 @@ export async function registerEntityType(
 ): Promise<EntityDefinition> {
   const { category, type, schemaVersion } = declared
   const key = keys.entityTypes(app, type)
-  const [entry, salt, catalogWrites] = await Promise.all([
+  const [entry, salt] = await Promise.all([
     ports.db.getEntry<EntityTypeRow>(key),
     category === 'workflow' ? ensureSalt(ports, app, type) : undefined,
-    category === 'entity' || category === 'workflow' ? catalogFormatWrites(ports, app, type) : [],
   ])
   const definition = await withStoredShards(ports, app, declared, entry?.value)
   const { shards } = definition
@@ -81,13 +74,6 @@ export async function registerEntityType(
   if (stored.shards !== shards) {
     const advice = `set ${isConsumer(definition) ? 'partitions' : 'shards'}: ${stored.shards}, or rename the app or the ${category}`
     const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
-    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
-  }
-  // Up to 0.7.0, the version of a workflow's type was the format of its runs.
-  if (category === 'workflow' && entry !== undefined && stored.schemaVersion < RUN_FORMAT_MIN) {
-    const problem = `the runs of ${type} of the app ${app} have format ${stored.schemaVersion}, which this release can neither read nor delete`
-    const advice =
-      'upgrade the app with Holdfast 0.4 first, as the changelog describes, or give the workflow another name'
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   }
   const isSameVersion = stored.schemaVersion === schemaVersion
@@ -131,7 +117,7 @@ export async function registerEntityType(
   if (salt) hosted = withSalt(hosted, salt)
   const hasNewMigration =
     migrations.length > (stored.migrations?.length ?? 0) || liveMigrations.length > (stored.liveMigrations?.length ?? 0)
-  if (!replacesRow && !hasNewMigration && catalogWrites.length === 0) return hosted
+  if (!replacesRow && !hasNewMigration) return hosted
   const row: EntityTypeRow = {
     ...(replacesRow ? current : stored),
     ...(backfills && { backfills }),
@@ -146,7 +132,6 @@ export async function registerEntityType(
       { check: key, ifVersion: entry?.version ?? 0 },
       { check: keys.deletedConsumer(app, type), ifAbsent: true },
       { put: key, value: row, codec: 'msgpack' },
-      ...catalogWrites,
       registryChange(app),
     ])
     return hosted
@@ -155,15 +140,6 @@ export async function registerEntityType(
     // The row has changed since we read it, or a consumer of this name was deleted meanwhile. Compare again.
     return registerEntityType(ports, app, declared)
   }
-}
-
-/** Returns the write that keeps the hosts of 0.6.0 away from a type, unless that is done. See `INDEX_FORMAT`. */
-async function catalogFormatWrites({ db }: RegistrationPorts, app: string, type: string): Promise<BatchOperation[]> {
-  const key = indexKeys.catalog(app, type)
-  const entry = await readChecked<IndexCatalog>(db, key, isIndexCatalog)
-  if (entry !== undefined && entry.value.format >= INDEX_FORMAT) return []
-  const value: IndexCatalog = { ...(entry?.value ?? EMPTY_CATALOG), format: INDEX_FORMAT }
-  return [{ put: key, value, codec: 'msgpack', ifVersion: entry?.version ?? 0 }]
 }
 
 /** Decides a type's number of shards if its code leaves that open: the stored number, and otherwise the default. */

@@ -11,15 +11,10 @@ export function speaksOurProtocol({ protocols }: HostRow): boolean {
   return protocols.includes(HOST_PROTOCOL_VERSION)
 }
 
-/** Returns a host's version of Holdfast. The last one that did not tell it was 0.6. */
-export function versionOfHost({ libraryVersion = '0.6' }: Pick<HostRow, 'libraryVersion'>): string {
-  return libraryVersion
-}
-
-/** Says why this process cannot use a host, and which of the two must be upgraded. */
+/** Says why this process cannot use a host. The host is the newer one, because `readRegistry` refuses older ones. */
 export function describeMismatch(name: string, { protocols }: HostRow): string {
   const problem = `host ${name} speaks version ${protocols.join(' or ')} of the host protocol, and this process version ${HOST_PROTOCOL_VERSION}`
-  return `${problem}; ${adviceFor({ isHostOlder: Math.max(...protocols) < HOST_PROTOCOL_VERSION })}`
+  return `${problem}; ${adviceFor({ isHostOlder: false })}`
 }
 
 /** Returns the reply to all requests of a peer whose `hello` has named another version. */

@@ -16,8 +16,8 @@ export async function expectNoSecrets(source: ReleaseSource, check: CandidateChe
   }
   const search = new SecretSearch(secrets)
   if (search.isEmpty) return
-  // Packages are most of a release, and rarely change. The app's own files are always searched, because the active
-  // release may be one of 0.4.0, which nobody has checked.
+  // Packages are most of a release, and rarely change. The app's own files are always searched, because that is
+  // cheap, and a secret may have been set since the last deploy.
   search.skip((await check.readActiveFiles()).filter(isInPackage))
   const { files } = decodeIndex(await source.readCode())
   const leaks = await search.find(files, await source.openChunks())

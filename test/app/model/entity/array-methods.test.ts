@@ -156,7 +156,7 @@ it('a sort that moves nothing has no delta', () => {
   expect(run(stateOf(9), (s) => s.rows.sort((a, b) => a.id - b.id)).delta).toBeNull()
 })
 
-it('a move that an earlier release has stored is still readable', () => {
+it('a move is read from its stored form', () => {
   const stored = Buffer.from('9301a4726f7773960200039301029182a2696403a4746167739103019301a2696407', 'hex')
   const loaded = applyDelta(stateOf(3), decode(stored), { operations: 0 })
   expect(loaded).toEqual({ rows: [{ id: 7, tags: [1] }, row(2), row(3)] })

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { checkApp, entity } from '../../../../src/app/index.js'
 import { keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
-import { diffFields } from '../../../../src/app/model/entity/state/fields.js'
 import { encode } from '../../../../src/app/model/entity/values/values.js'
 import { fingerprintOf } from '../../../../src/app/runtime/owner/quarantine.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
@@ -148,11 +147,6 @@ describe('an error says what to do', () => {
       const opened = cluster.host({ name: 'test', modules: [listEntity({ shards: 8 })] })
       expect(await errorOf(opened)).toMatch(/^FAILED_PRECONDITION: .*in 4 shards, not 8; set shards: 4/)
     }))
-})
-
-it('a month that Holdfast 0.6 has stored as a field does not count as removed', () => {
-  const usage = { path: ['usage'], kind: 'object' }
-  expect(diffFields([usage, { path: ['usage', '2027-01'], kind: 'number' }], [usage]).removed).toEqual([])
 })
 
 describe('a host whose entity type has changed', () => {

@@ -113,7 +113,7 @@ describe('deleting runs of another format', () => {
   }
 
   it.each([
-    ['an earlier release', 3, /format 3.*only Holdfast 0.4 can delete it/],
+    ['a release before 0.7.0', 7, /format 7, so it is from before Holdfast 0.7.0/],
     ['a later release', 99, /format 99.*upgrade Holdfast/],
   ])('is refused for %s, which may have rows that this one does not know', (_, format, refusal) =>
     scenario(runs, async (fixture) => {

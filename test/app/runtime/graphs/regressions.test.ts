@@ -18,7 +18,7 @@ describe('starting a run', () => {
   })
 
   it('by a message with an invalid fairness key fails without stopping the shard', () => {
-    // A sender of 0.6.0 did not check the options, so its outbox can hold such a message.
+    // The receiver must not rely on the sender's check of the options.
     const unchecked = { ...one, expectMessageArguments: undefined }
     const Sender = entity(
       'sender',

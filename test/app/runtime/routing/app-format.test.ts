@@ -35,7 +35,7 @@ describe('the format of an app', () => {
 
   it.each([
     ['that of the deployer that has created the app', { format: NEXT_FORMAT }, NEXT_FORMAT],
-    ['the first one if 0.6.0 has created the app', {}, FIRST_APP_FORMAT],
+    ["the first one if the app's home names none", {}, FIRST_APP_FORMAT],
   ])('is %s', (_, home, format) =>
     scenario({ hosts: 0 }, async ({ cluster }) => {
       const { db } = cluster

@@ -91,10 +91,10 @@ async function registerOtherHost({ cluster: { db }, hosts: [host] }: Fixture, pr
   ])
 }
 
-describe.each([
-  ['an earlier release', [HOST_PROTOCOL_VERSION - 1], UPGRADE_HOSTS],
-  ['a later release', [NEWER], UPGRADE_CALLER],
-])('a host of %s', (_, protocols, advice) => {
+describe('a host of a later protocol', () => {
+  const protocols = [NEWER]
+  const advice = UPGRADE_CALLER
+
   it('is named in the error of a call', () =>
     scenario({}, async (fixture) => {
       await registerOtherHost(fixture, protocols)

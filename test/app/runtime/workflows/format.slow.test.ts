@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { checkApp, graph, task, workflow } from '../../../../src/app/index.js'
 import type { StoredCommit } from '../../../../src/app/model/entity/log/commit.js'
-import { type EntityTypeRow, keys } from '../../../../src/app/model/entity/rows.js'
+import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'
 
@@ -22,7 +22,7 @@ async function storeRuns({ app, cluster: { db, clock }, hosts, addHost }: Scenar
 }
 
 describe.each([
-  ['of an earlier release', { isOrigin: true }, /SUSPENDED.*format 3.*only Holdfast 0.4 can delete it/],
+  ['of a release before 0.7.0', { runFormat: 7 }, /SUSPENDED.*format 7, so it is from before Holdfast 0.7.0/],
   ['of a later release', { runFormat: 99 }, /format 99.*upgrade Holdfast|newer version than its host/],
 ])('a run in the format %s', (_, marker, refusal) => {
   it('is refused by every call, with advice', () =>
@@ -54,16 +54,6 @@ describe.each([
       expect((await checkApp(cluster.db, 'test')).warnings.join()).toMatch(/nap\/open is stored in format/)
     }))
 })
-
-it('a host refuses a workflow that only 0.3.0 has hosted, and leaves its registration unchanged', () =>
-  withHost([nap], async ({ cluster: { db }, hosts, addHost }) => {
-    await hosts[0]!.close()
-    const key = keys.entityTypes('test', 'nap')
-    const row = { ...(await db.get<EntityTypeRow>(key))!, schemaVersion: 3 }
-    await db.put(key, row, { codec: 'msgpack' })
-    expect(await errorOf(addHost([nap]))).toMatch(/^FAILED_PRECONDITION.*nap .*format 3.*with Holdfast 0\.4 first/)
-    expect(await db.get(key)).toEqual(row)
-  }))
 
 describe('a function of the wrong kind', () => {
   const echo = task('echo', (_, value: unknown) => value)

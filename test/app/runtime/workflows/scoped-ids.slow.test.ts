@@ -179,7 +179,7 @@ describe('a scoped id', () => {
       expect([await till.idAndDelete(), await till.idAndDelete()]).toEqual(['a/till:x~1', 'a/till:x~3'])
     }))
 
-  it('has the incarnation 0 for an entity of Holdfast 0.4, until that is created again', () =>
+  it('has the incarnation 0 for an entity that has stored none, until that is created again', () =>
     withTills(async ({ app, cluster, hosts: [host] }) => {
       await tillOf(app).idOf('x')
       await host!.crash()

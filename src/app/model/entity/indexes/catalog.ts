@@ -8,10 +8,7 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { isEqualValue } from '../values/equality.js'
 import { DECLARED_INDEXES_MAX, type IndexSpec, signatureOf } from './definition.js'
 
-/**
- * Formats 1 and 2 have the same rows. Hosts of 0.6.0 ignore the format of an app, but do not start if the catalog of one of
- * their types has another format than 1. So a type gets a catalog of format 2 even if it has no index (decision 0117).
- */
+/** The format of catalogs and of the rows of indexes. */
 export const INDEX_FORMAT = 2
 /** There is room for the indexes of the current release, the previous one, and one whose hosts are still running. */
 const REGISTERED_INDEXES_MAX = 3 * DECLARED_INDEXES_MAX
@@ -62,7 +59,7 @@ export function expectIndexFormat(type: string, { format }: IndexCatalog): void 
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; upgrade Holdfast in this process`)
 }
 
-/** Whether the type has ever had an index. If not, its catalog exists only for its format. */
+/** Whether the type has ever had an index. Hosts of 0.7.0 also store an empty catalog for a type that has none. */
 export function isInUse({ revision }: IndexCatalog): boolean {
   return revision !== 0
 }

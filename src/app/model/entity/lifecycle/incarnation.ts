@@ -12,7 +12,7 @@ import { NO_USES, usesOf, withUse } from './use-counts.js'
 
 type StoredIncarnations = Pick<Snapshot, 'incarnation' | 'latestIncarnation'>
 
-/** Stands for an entity that Holdfast 0.4 has created. Counted incarnations start at 1. */
+/** Stands for an entity that no command has created. Counted incarnations start at 1. */
 const UNCOUNTED: Incarnation = { generation: 0, count: 0 }
 
 /** Whether an id has the form of those that `ctx.scopedId` returns. */

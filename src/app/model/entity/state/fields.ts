@@ -72,9 +72,7 @@ export function namesOf(object: Readonly<Record<string, unknown>>): string[] {
   return Object.keys(object).filter((name) => object[name] !== undefined)
 }
 
-export function diffFields(stored: readonly Field[], after: readonly Field[]): FieldChanges {
-  // Holdfast 0.6 has listed data keys too.
-  const before = stored.filter(({ path }) => !path.some(isDataKey))
+export function diffFields(before: readonly Field[], after: readonly Field[]): FieldChanges {
   const oldKinds = kindsByPath(before)
   const retyped = after.flatMap((field) => {
     const oldKind = oldKinds.get(pathKeyOf(field.path))

@@ -81,9 +81,9 @@ export function recordOffload(ctx: RunContext, { node, value, pageBytes }: Offlo
     }
     const { previous, results } = value as ResultPage
     const items = results.map(([item]) => item)
-    const earlierHash = previous === null ? '0' : childrenOf(stepAt(requireRun(ctx), node))!.pagesHash
-    const hashes = earlierHash === undefined ? {} : { pagesHash: addToPagesHash(earlierHash, results) }
-    ctx.emit('resultsOffloaded', { ...event, page: stored.$largeValue.key, items, bytes: pageBytes, ...hashes })
+    const earlierHash = previous === null ? '0' : childrenOf(stepAt(requireRun(ctx), node))!.pagesHash!
+    const pagesHash = addToPagesHash(earlierHash, results)
+    ctx.emit('resultsOffloaded', { ...event, page: stored.$largeValue.key, items, bytes: pageBytes, pagesHash })
   })
 }
 

@@ -61,7 +61,7 @@ export interface LargeValue {
     readonly length?: number
     /** The value consists of the results of a map, and `key` names their last `ResultPage`. */
     readonly isPaged?: true
-    /** The hash of those results. Values that 0.4.0 has begun to store lack it. */
+    /** The hash of those results. */
     readonly pagesHash?: string
     /** The reference stands for this item of the array. Only the input of a child has it. */
     readonly item?: number

@@ -10,7 +10,7 @@ export interface Start {
   readonly options?: StoredRunOptions | undefined
   /** The graph that the caller has built. Without it, the host builds one. */
   readonly graph?: Graph | undefined
-  /** The version of the sender's definition. A start by name has none, nor has one that Holdfast 0.6 has stored. */
+  /** The version of the sender's definition. A start by name has none. */
   readonly version?: number | undefined
 }
 

@@ -51,7 +51,7 @@ export interface AddedPage {
   readonly items: readonly number[]
   readonly bytes: number
   /** The hash of the results in this page and all earlier ones. */
-  readonly pagesHash?: string
+  readonly pagesHash: string
 }
 
 /** Returns how the generated ids of a run's children begin. An earlier run with the same id has had another prefix. */
@@ -187,7 +187,7 @@ export function addPage(children: Children, { page, items, bytes, pagesHash }: A
   children.bytes -= bytes
   children.largeBytes = (children.largeBytes ?? 0) + bytes
   children.lastPage = page
-  if (pagesHash !== undefined) children.pagesHash = pagesHash
+  children.pagesHash = pagesHash
 }
 
 /** Ends a running step once it has no open child, and will start no more. */
@@ -241,7 +241,7 @@ function collectedResults(step: ChildrenStep): SizedValue {
       bytes: largeBytes!,
       length: total,
       isPaged: true,
-      ...(pagesHash !== undefined && { pagesHash }),
+      pagesHash: pagesHash!,
     },
   }
   return { value, bytes: encode(value).length }

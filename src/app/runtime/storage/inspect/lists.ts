@@ -24,7 +24,6 @@ import { SCHEDULER } from '../../../model/schedule/scheduler.js'
 import { isEntityTypeRow, readChecked } from '../../base/row-shapes.js'
 import { readAppRegistry } from '../../routing/directory.js'
 import { HOST_EXPIRY_MS } from '../../routing/failure-detector.js'
-import { versionOfHost } from '../../routing/protocol-version.js'
 import { readRegistry } from '../../routing/registry.js'
 
 /** Counting the rows of an index stops here, which bounds its cost. */
@@ -57,7 +56,6 @@ export async function readHosts(db: Holdfast, apps: readonly string[], nowMs: nu
         ...row,
         app,
         host: hostLabel(host),
-        libraryVersion: versionOfHost(row),
         up: silentSinceMs === null && seenMs <= HOST_EXPIRY_MS,
         seenMs,
         entities: activations,

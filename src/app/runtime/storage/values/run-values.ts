@@ -33,8 +33,8 @@ import { ValueCache } from './value-cache.js'
 /** A worker tries to store a result for as long as it would try to report it. */
 const STORE_MS_MAX = 600_000
 /**
- * This byte, which MessagePack does not use, precedes the arguments of a job if they hold references. A worker of an
- * earlier release then fails the attempt, instead of giving its handler a reference.
+ * This byte, which MessagePack does not use, precedes the arguments of a job if they hold references, which the
+ * worker must load before it calls the handler.
  */
 const HAS_REFERENCES = 0xc1
 /**

@@ -11,7 +11,7 @@ const KIB_OF = { connection: 56, watch: 20, watcher: 40 }
  * whatever has used it, but an app that is large by itself is not given more hosts for a few browsers.
  */
 export function fullnessOf(
-  { fullness = 0, watchers = 0 }: Pick<HostLoad, 'fullness' | 'watchers'>,
+  { fullness, watchers = 0 }: Pick<HostLoad, 'fullness' | 'watchers'>,
   gateway: Account<unknown> | undefined,
   freeMb: number,
 ): number {

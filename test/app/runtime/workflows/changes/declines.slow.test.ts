@@ -314,7 +314,7 @@ describe('the retirement of a patch', () => {
       expect(await ship(runs)).toEqual(['old old'])
     }))
 
-  it('is checked by checkReplay, for which a mark of 0.6.0 binds nothing', () =>
+  it('is checked by checkReplay, for which only the mark of a true answer binds', () =>
     withCode(patched, async (scenario) => {
       const [run] = await startOrders(scenario, 1)
       const journal = await run!.journal()

@@ -259,24 +259,4 @@ describe('a patch', () => {
     const run = deployAfter(0, async (ctx) => ctx.patched('provider', subject as never))
     await expect(run).rejects.toThrow(/the subject.*ctx.runId/)
   })
-
-  it.each([
-    ['fee', [false, true, true, true]],
-    ['fee#2', [false, false, true, true]],
-  ])('keeps the answers of a turn that 0.5.0 has marked with %s', async (mark, expected) => {
-    const answers: boolean[] = []
-    const handler: Program = async (ctx) => {
-      for (const step of ['a', undefined, 'b', 'c']) {
-        answers.push(ctx.patched('fee', ctx.runId))
-        if (step !== undefined) await work(ctx, step)
-      }
-    }
-    const turns: JournalTurn[] = [
-      { at: 0, steps: [{ name: 'a', type: 'step' }] },
-      { at: 0, outcome: { step: 'a', bytes: 0 }, steps: [{ name: 'b', type: 'step' }], patches: [mark] },
-      { at: 0, outcome: { step: 'b', bytes: 0 }, steps: [{ name: 'c', type: 'step' }] },
-    ]
-    await replay(callOf(handler), turns, async () => {})
-    expect(answers).toEqual(expected)
-  })
 })

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { fn } from '../../../../../src/app/index.js'
-import { keys, type RowKey } from '../../../../../src/app/model/entity/rows.js'
+import { keys } from '../../../../../src/app/model/entity/rows.js'
 import { encodeKey } from '../../../../../src/client/data/keys.js'
 import { Permissions } from '../../../../../src/common/access/permissions.js'
 import { deployKeys, type HomeRow } from '../../../../../src/common/base/app-keys.js'
 import { upTo } from '../../entities/fixtures.js'
-import { keysUnder, type Scenario, withHost } from '../fixtures.js'
+import { type Scenario, withHost } from '../fixtures.js'
 
 const SHARD = { app: 'test', type: 'key', number: 0 }
 const key = fn('key', { shards: 1, retention: '1h' }, (ctx) => ctx.idempotencyKey)
@@ -39,27 +39,6 @@ describe('the frozen counts of a restored shard', () => {
       expect(await countRows()).toBe(0)
       expect(await cluster.db.get(keys.shardRecord(SHARD))).not.toHaveProperty('frozenRuns')
       expect(await app.invoke(key, undefined, { id: 'a' })).not.toBe(first)
-    }))
-
-  it('repeat no key of an id whose erasures 0.4.0 has noted in a single row', () =>
-    withHost([key], async (scenario) => {
-      const { app, cluster, hosts, addHost } = scenario
-      const invokeAndDelete = async () => {
-        const result = await app.invoke(key, undefined, { id: 'a' })
-        await app.getRun(key, 'a').delete()
-        return result
-      }
-      await markRestored(scenario)
-      const results = [await invokeAndDelete(), await invokeAndDelete()]
-      await hosts[0]!.close()
-      const prefix = keys.index(SHARD, 'erasedRuns')
-      for (const row of await keysUnder(cluster, prefix)) {
-        await cluster.db.delete(row)
-        await cluster.db.put(row.slice(0, prefix.length + 1) as RowKey, null, { codec: 'msgpack' })
-      }
-      await addHost([key])
-      results.push(await invokeAndDelete(), await invokeAndDelete())
-      expect(new Set(results).size).toBe(4)
     }))
 
   it.each([

@@ -1,0 +1,49 @@
+import { describe, expect, it } from 'vitest'
+import { workflow } from '../../../../src/app/index.js'
+import { EMPTY_CATALOG } from '../../../../src/app/model/entity/indexes/catalog.js'
+import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
+import { keys } from '../../../../src/app/model/entity/rows.js'
+import { readRegistry, registryChange } from '../../../../src/app/runtime/routing/registry.js'
+import { errorOf, type Fixture, List, scenario, take } from '../entities/fixtures.js'
+
+const nap = workflow('nap', { shards: 1 }, (ctx) => ctx.sleep('nap', '1d'))
+const modules = [List, nap]
+
+describe.each([
+  ['runs of format 7', keys.entityTypes('test', 'nap'), { schemaVersion: 7 }],
+  ['indexes of format 1', indexKeys.catalog('test', 'list'), { ...EMPTY_CATALOG, format: 1 }],
+  ['a host of protocol 7', keys.hosts('test', 'other'), { protocols: [7] }],
+])('an app with %s', (evidence, key, fields) => {
+  const refusal = new RegExp(`^FAILED_PRECONDITION: .*${evidence}, so it is from before Holdfast 0.7.0`)
+
+  /** Such an app has no row for its format either. */
+  async function storeOldRow({ cluster: { db }, hosts: [host] }: Fixture): Promise<void> {
+    await host!.close()
+    const value = { ...(await db.get<object>(key)), ...fields }
+    await db.batch([{ put: key, value, codec: 'msgpack' }, { delete: keys.format('test') }, registryChange('test')])
+  }
+
+  it('is refused by a host, which changes no row', () =>
+    scenario({ modules }, async (fixture) => {
+      const { cluster } = fixture
+      const readAllRows = () => take(1_000, cluster.db.scan({ includeInternal: true, keyType: 'all', raw: true }))
+      await storeOldRow(fixture)
+      const before = await readAllRows()
+      expect(await errorOf(cluster.host({ name: 'test', modules }))).toMatch(refusal)
+      expect(await readAllRows()).toEqual(before)
+    }))
+
+  it('is refused by a caller', () =>
+    scenario({ modules }, async (fixture) => {
+      await storeOldRow(fixture)
+      const call = async () => (await fixture.cluster.app({ name: 'test' })).entity(List, 'a').add(1)
+      expect(await errorOf(call())).toMatch(refusal)
+    }))
+})
+
+it('the empty catalog that 0.7.0 stores for a type without indexes is ignored', () =>
+  scenario({ modules }, async ({ cluster: { db } }) => {
+    const put = { put: indexKeys.catalog('test', 'list'), value: EMPTY_CATALOG, codec: 'msgpack' } as const
+    await db.batch([put, registryChange('test')])
+    expect((await readRegistry(db, 'test')).indexes.size).toBe(0)
+  }))
