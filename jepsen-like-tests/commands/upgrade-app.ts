@@ -7,8 +7,9 @@ await runCommand(
   {
     name: 'jepsen -- upgrade-app',
     about:
-      'The previous release creates a cluster with TLS, two apps with open work of every kind, and backups. Its nodes are ' +
-      'upgraded while in use, then the apps, and the backups are restored. All data must be kept, and all open work must finish.',
+      'The previous release creates a cluster with TLS, two apps with open work of every kind, and backups. Its nodes and hosts ' +
+      'are upgraded while in use, and the backups are restored. The old release must keep serving, all data must be kept, ' +
+      'and all open work must finish.',
     settings: { nodes: { value: 3, min: 1, max: 5, about: 'the number of nodes; a slow machine copes better with 1' } },
     secondsMax: () => 1_200,
   },

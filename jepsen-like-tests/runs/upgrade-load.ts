@@ -33,7 +33,7 @@ interface Counter {
 
 /**
  * The load of the upgrade test. A client of each build runs key-value workloads and increments counter entities, which
- * are served by a host of the same build. The builds may speak different host protocols, so each has its own app. No call may
+ * are served by a host of the same build. Each build has its own app, because `rolling-upgrade` tests mixed hosts. No call may
  * fail, and every increment must count exactly once.
  */
 export class MixedLoad {

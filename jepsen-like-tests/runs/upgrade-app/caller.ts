@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { App, HandleOptions, Run, RunDescription } from '../../../src/app/index.js'
+import type { App, HandleOptions, Run } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
-import { THIS_BUILD } from '../../cluster/builds.js'
 import { type Environment, TIMEOUT_MS } from '../../cluster/environment.js'
 import type { Installation } from './installation.js'
 
@@ -54,13 +53,6 @@ export class Caller {
     return this.account(id).query('balance')
   }
 
-  watchStatement(id: string, signal: AbortSignal): AsyncIterable<{ value: unknown }> {
-    const account = this.account(id)
-    if (this.installation.build === THIS_BUILD) return account.watch('statement', { signal })
-    // 0.6.0 takes the view as an option.
-    return account.watch({ view: ['statement'], signal } as never)
-  }
-
   /** Starts the workflow that the project exports as `name`. */
   start(name: string, id: string, input: unknown = id): Promise<Run> {
     return this.app.start(this.installation.definitions[name]!, input, { id })
@@ -84,13 +76,6 @@ export class Caller {
     await this.app.close()
     await this.db.close()
   }
-}
-
-/** Takes a run of either build. 0.6.0 calls this method `graph`, and the steps `nodes`. */
-export async function describeRun(run: Run): Promise<RunDescription> {
-  if (run.describe !== undefined) return run.describe()
-  const { nodes, ...description } = await Reflect.get(run, 'graph').call(run)
-  return { ...description, steps: nodes }
 }
 
 export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {

@@ -1,13 +1,15 @@
 // Each way in which an app can have unfinished work when it is upgraded or backed up.
 import assert from 'node:assert/strict'
 import type { Run } from '../../../src/app/index.js'
-import { becomes, type Caller, collect, describeRun } from './caller.js'
+import { becomes, type Caller, collect } from './caller.js'
 import { SECRET } from './machine.js'
 
 /** Long enough for the hosts to be replaced, or for a backup to be taken. */
 const DELAY = '15s'
 /** Enough for a snapshot, and for commits after it. */
 const DEPOSITS = 70
+/** The inputs of the runs whose tasks are queued. */
+const BACKLOG = [1, 2, 3, 4, 5]
 
 export interface OpenWork {
   /** Begins the work under an unused id, and waits until it cannot go on. */
@@ -16,7 +18,7 @@ export interface OpenWork {
   finish(caller: Caller, id: string): Promise<unknown>
 }
 
-const hasStatus = (run: Run, status: string) => becomes(async () => (await describeRun(run)).status, status)
+const hasStatus = (run: Run, status: string) => becomes(async () => (await run.describe()).status, status)
 /** An id has the name of its batch, which is that of the release that opens it. */
 const isOfOldRelease = (id: string) => id.includes('-old-')
 const hasTried = (caller: Caller, gate: string) => becomes(() => caller.countKeys('keys', gate), 1)
@@ -112,6 +114,10 @@ export const ENTITIES: Record<string, OpenWork> = {
     open: (caller, id) => Promise.all([1, 2, 3].map((amount) => caller.account(id).archive!(amount))),
     finish: ({ app }, id) =>
       becomes(() => app.entity('archive', id).query('statement'), { recent: [1, 3, 6], journal: '1;3;6;' }),
+  },
+  'versioned-start': {
+    open: (caller, id) => caller.account(id).greet!(),
+    finish: ({ app }, id) => expectResult(app.getRun('greeting', id), `version 1 greets ${id}`),
   },
   index: {
     open: ({ app }, id) => Promise.all(['a', 'b'].map((name) => app.entity('ticket', `${id}-${name}`).move!(id))),
@@ -250,8 +256,7 @@ export const RUNS: Record<string, OpenWork> = {
   },
   handler: {
     async open(caller, id) {
-      const run = await caller.app.start('tip-jar', id, { id })
-      await run.signal('tip', 2)
+      await caller.app.start('tip-jar', id, { id, withSignal: { name: 'tip', data: 2 } })
       await becomes(() => caller.balance(id), 1)
     },
     async finish(caller, id) {
@@ -292,7 +297,7 @@ export const RUNS: Record<string, OpenWork> = {
     },
     async finish(caller, id) {
       const run = caller.app.getRun('membership', id)
-      const versions = isOfOldRelease(id) ? [1, 2] : [2]
+      const versions = isOfOldRelease(id) ? [1, 1] : [2, 2]
       for (let round = 1; round <= versions.length; round++) {
         await becomes(() => caller.balance(id), round)
         await run.signal('renew')
@@ -310,6 +315,22 @@ export const RUNS: Record<string, OpenWork> = {
       for (const run of runs) await expectResult(run, 'released')
     },
   },
+  // The first run holds the permit of its key, and the others wait in order.
+  'ordered-limit': {
+    async open(caller, id) {
+      await caller.account(id).depositInOrder!([1, 2, 4, 8])
+      await hasTried(caller, id)
+    },
+    async finish(caller, id) {
+      await caller.openGate(id)
+      await becomes(() => caller.account(id).query('statement'), { recent: [1, 3, 7, 15], journal: '1;3;7;15;' })
+    },
+  },
+  backlog: {
+    open: (caller, id) => Promise.all(BACKLOG.map((n) => caller.start('printing', `${id}-${n}`, n))),
+    finish: (caller, id) =>
+      Promise.all(BACKLOG.map((n) => expectResult(caller.run('printing', `${id}-${n}`), `page ${n}`))),
+  },
   functions: {
     open: (caller, id) => caller.start('reveal', id),
     async finish(caller, id) {
@@ -320,7 +341,7 @@ export const RUNS: Record<string, OpenWork> = {
 }
 
 async function childOf(caller: Caller, parent: Run): Promise<Run> {
-  const openChildren = async () => (await describeRun(parent)).steps.flatMap(({ children }) => children?.open ?? [])
+  const openChildren = async () => (await parent.describe()).steps.flatMap(({ children }) => children?.open ?? [])
   await becomes(async () => (await openChildren()).length, 1)
   return caller.run('fragile', (await openChildren())[0]!)
 }

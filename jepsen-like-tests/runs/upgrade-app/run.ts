@@ -7,7 +7,7 @@ import { freePorts } from '../../../src/common/process/free-ports.js'
 import { type Build, THIS_BUILD } from '../../cluster/builds.js'
 import { Environment } from '../../cluster/environment.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy, waitUntilReady } from '../../cluster/health.js'
-import { NodeProcess, ProcessCluster, runCli, waitUntil } from '../../cluster/processes.js'
+import { NodeProcess, ProcessCluster, runCli } from '../../cluster/processes.js'
 import type { Scope } from '../../runner/command.js'
 import { APPS, Caller } from './caller.js'
 import { Checks } from './checks.js'
@@ -29,7 +29,6 @@ import { Traffic } from './traffic.js'
 
 const AS_CI = { user: 'user-ci' }
 const AS_SAVER = { user: 'user-saver' }
-const OUTDATED = /it was built for Holdfast/
 const LOCK = ['work', 'lock']
 
 interface Options {
@@ -52,6 +51,7 @@ export async function runAppUpgrade(options: Options): Promise<string[]> {
   })
   const installations = {
     old: await install(oldBuild, join(folder, 'old'), 'app.js'),
+    unchanged: await install(THIS_BUILD, join(folder, 'unchanged'), 'app.js'),
     new: await install(THIS_BUILD, join(folder, 'new'), 'next.js'),
   }
   const violations = await new AppUpgrade({ ...options, ...installations, folder, cluster }).run()
@@ -61,6 +61,8 @@ export async function runAppUpgrade(options: Options): Promise<string[]> {
 
 interface Setup extends Options {
   readonly old: Installation
+  /** The old release's code on the new SDK. */
+  readonly unchanged: Installation
   readonly new: Installation
   readonly folder: string
   readonly cluster: ProcessCluster
@@ -85,9 +87,13 @@ class AppUpgrade {
   async run(): Promise<string[]> {
     const oldMachine = await this.#installOldRelease()
     await this.#writeWithOldRelease()
-    await this.#upgradeNodes()
+    const traffic = this.#oldCallers.map((caller) => new Traffic(caller))
+    await this.#upgradeNodes(traffic)
+    const machine = await this.#upgradeMachine(oldMachine, traffic)
+    await this.#checks.run('the traffic', () => Promise.all(traffic.map((each) => each.finish())))
     for (const caller of this.#oldCallers) await caller.close()
-    await stopMachine(oldMachine)
+    await this.#finalize(machine)
+    await stopMachine(machine)
     await this.#upgradeApps()
     await this.#stopNodes()
     await this.#restoreOldBackup()
@@ -131,20 +137,18 @@ class AppUpgrade {
     await cp(this.#backups, `${this.#backups}-old`, { recursive: true })
   }
 
-  async #upgradeNodes(): Promise<void> {
+  async #upgradeNodes(traffic: readonly Traffic[]): Promise<void> {
     const checks = this.#checks
     checks.begin('upgrading the nodes')
     const { db } = this.#oldCallers[0]!
     const lock = await db.lock(LOCK, { ttl: '1m' })
-    const traffic = this.#oldCallers.map((caller) => new Traffic(caller))
     for (const node of this.#setup.cluster.nodes) {
       await node.kill('SIGTERM')
       node.build = THIS_BUILD
       node.start()
       await waitUntilReady(node)
-      await checks.run('progress', () => Promise.all(traffic.map((each) => each.waitForProgress())))
+      await this.#checkProgress(traffic)
     }
-    await checks.run('the traffic', () => Promise.all(traffic.map((each) => each.finish())))
     await checks.run('a lock that the old build holds', async () => {
       assert.equal(await this.#root.tryLock(LOCK), undefined)
       await db.batch([lock.guard, { put: ['work', 'guarded'], value: true }])
@@ -154,18 +158,50 @@ class AppUpgrade {
     })
   }
 
+  /** Replaces the runner and the host. Nothing is deployed, so the old release must keep serving. */
+  async #upgradeMachine(oldMachine: Machine, traffic: readonly Traffic[]): Promise<Machine> {
+    this.#checks.begin('upgrading the runner and the host')
+    const machine = await startMachine(this.#environment, this.#setup.unchanged)
+    await this.#checkProgress(traffic)
+    await stopMachine(oldMachine)
+    await this.#checkProgress(traffic)
+    await this.#checkOldReleaseServes(this.#environment, machine)
+    return machine
+  }
+
+  async #finalize(machine: Machine): Promise<void> {
+    const { unchanged } = this.#setup
+    const environment = this.#environment
+    this.#checks.begin('finalizing, and rolling back to the old release')
+    await environment.cli(unchanged, ['node', 'finalize-upgrade'])
+    for (const app of APPS) await environment.cli(unchanged, ['app', 'finalize-upgrade', app])
+    await this.#deploy(environment, unchanged)
+    await environment.cli(unchanged, ['rollback', 'shop'], AS_CI)
+    await this.#checkOldReleaseServes(environment, machine)
+  }
+
+  #checkProgress(traffic: readonly Traffic[]): Promise<void> {
+    return this.#checks.run('progress', () => Promise.all(traffic.map((each) => each.waitForProgress())))
+  }
+
+  /** Checks that the release which the old build has deployed serves requests, and pages of the old build. */
+  async #checkOldReleaseServes(environment: Environment, { url }: Machine): Promise<void> {
+    const checks = this.#checks
+    await checks.run('HTTP of the old release', () => checkHttp(url))
+    await checks.run('a socket of the old release', () => checkSocket(url, this.#setup.old.build))
+    await checks.run('the old release is active', async () => {
+      const status = await environment.cli(this.#setup.new, ['app', 'status', 'shop', '--json'])
+      assert.equal(JSON.parse(status).release, 1)
+    })
+  }
+
   async #upgradeApps(): Promise<void> {
     const { new: current, folder } = this.#setup
     const environment = this.#environment
     const checks = this.#checks
-    checks.begin('upgrading the apps, and extending the backup')
+    checks.begin('changing the code of the apps, and extending the backup')
     const machine = await startMachine(environment, current)
-    await checks.run('the runner refuses the unchanged release', () => this.#waitForRefusal())
-    await this.#deployNextRelease(environment)
-    await checks.run('a rollback to it is refused', () =>
-      assert.rejects(environment.cli(current, ['rollback', 'shop'], AS_CI), OUTDATED),
-    )
-    await environment.cli(current, ['node', 'finalize-upgrade'])
+    await this.#deploy(environment, current)
     const callers = await Caller.ofApps(environment, current)
     await checks.work('open', RUNS, callers, 'new')
     await checks.run('an incremental backup', async () => {
@@ -175,13 +211,6 @@ class AppUpgrade {
     for (const caller of callers) await caller.close()
     await this.#finishWork(environment, machine, ['old', 'new'])
     await writeFile(join(folder, 'shop.log'), await environment.cli(current, ['logs', 'shop', '--tail', '2000']))
-  }
-
-  async #waitForRefusal(): Promise<void> {
-    await waitUntil('the refusal', STUCK_AFTER_MS, async () => {
-      const status = await this.#environment.cli(this.#setup.new, ['app', 'status', 'shop'])
-      return OUTDATED.test(status) || null
-    })
   }
 
   async #stopNodes(): Promise<void> {
@@ -197,7 +226,8 @@ class AppUpgrade {
   async #restoreOldBackup(): Promise<void> {
     this.#checks.begin('restoring the backup of the old release')
     const { cluster, environment, machine } = await this.#startRestored(`${this.#backups}-old`)
-    await this.#deployNextRelease(environment)
+    await this.#checkOldReleaseServes(environment, machine)
+    await this.#deploy(environment, this.#setup.new)
     await this.#finishWork(environment, machine, ['old'])
     await cluster.stop()
   }
@@ -281,8 +311,9 @@ class AppUpgrade {
       )
   }
 
-  #deployNextRelease(environment: Environment): Promise<string> {
-    return environment.cli(this.#setup.new, ['deploy', 'next.js', '--app', 'shop', '--min-healthy-time', '0'], AS_CI)
+  #deploy(environment: Environment, installation: Installation): Promise<string> {
+    const args = ['deploy', installation.entry, '--app', 'shop', '--min-healthy-time', '0']
+    return environment.cli(installation, args, AS_CI)
   }
 
   #environmentOf(name: string, { endpoints }: ProcessCluster): Environment {

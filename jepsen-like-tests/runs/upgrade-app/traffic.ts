@@ -67,7 +67,7 @@ export class Traffic {
   }
 
   async #watch(): Promise<void> {
-    const updates = this.caller.watchStatement(this.#prefix, this.#abort.signal)
+    const updates = this.caller.account(this.#prefix).watch('statement', { signal: this.#abort.signal })
     for await (const { value } of updates) this.#statement = value
   }
 

@@ -58,6 +58,10 @@ const accountBehavior = {
     pay: (ctx, to, amount) => ctx.send(Account, to).deposit(amount, ctx.id),
     archive: (ctx, amount) => ctx.send(Archive, ctx.id).deposit(amount, ctx.id),
     close: (ctx) => ctx.delete(),
+    greet: (ctx) => ctx.send(firstGreeting, ctx.id).start(ctx.id),
+    depositInOrder(ctx, amounts) {
+      for (const amount of amounts) ctx.send(inOrder, ctx.scopedId(`deposit-${amount}`)).start({ id: ctx.id, amount })
+    },
   },
   timers: { deposit: (ctx, note) => ctx.emit('deposited', { amount: 1, note }) },
   views: {
@@ -68,9 +72,16 @@ const accountBehavior = {
 
 export const Account = entity('account', accountModel, accountBehavior)
 
-/** Only the next release hosts this type, so messages to it wait in their outboxes until then. */
 const Archive = entity('archive', accountModel, accountBehavior)
-export const unhosted = { Archive }
+const print = task('print', { concurrencyPerHost: 1 }, (_, page) => `page ${page}`)
+
+export function greetingOf(version) {
+  return workflow('greeting', { ...FEW_SHARDS, version }, async (_, name) => `version ${version} greets ${name}`)
+}
+const firstGreeting = greetingOf(1)
+
+/** Only the next release hosts these. Until then, messages to them wait in their outboxes, and tasks in their queue. */
+export const unhosted = { Archive, print, firstGreeting }
 
 const ticketModel = {
   ...FEW_SHARDS,
@@ -183,10 +194,11 @@ export const seating = workflow('seating', { ...FEW_SHARDS, updates: { book: { i
   return booked
 })
 
-/** Both releases have the patch `tax`. The next one adds a patch that open runs have passed, and one that they have not. */
+/** The next release deprecates the patch `tax`. It adds a patch that open runs have passed, and one that they have not. */
 export const invoicing = workflow('invoicing', FEW_SHARDS, async (ctx, id) => {
   const lines = []
-  if (ctx.patched('tax', ctx.runId)) lines.push(await ctx.step('tax', () => 'tax'))
+  if (release.isNext) ctx.deprecatePatch('tax')
+  if (release.isNext || ctx.patched('tax', ctx.runId)) lines.push(await ctx.step('tax', () => 'tax'))
   if (release.isNext && ctx.patched('fee', ctx.runId)) lines.push(await ctx.step('fee', () => 'fee'))
   await ctx.call(Account, id).deposit(1)
   await ctx.waitForSignal('send')
@@ -194,19 +206,31 @@ export const invoicing = workflow('invoicing', FEW_SHARDS, async (ctx, id) => {
   return lines
 })
 
-/** A run returns the version of each of its rounds. Neither version can replay the other's steps. */
-export function membershipOf(version, options) {
-  return workflow('membership', { ...FEW_SHARDS, ...options, version }, async (ctx, { id, earlier }) => {
+/** A run returns the version of each of its two rounds. Neither version can replay the other's steps. */
+export function membershipOf(version) {
+  return workflow('membership', { ...FEW_SHARDS, version }, async (ctx, { id, earlier }) => {
     const versions = [...earlier, await ctx.step(`charge of version ${version}`, () => version)]
     await ctx.call(Account, id).deposit(1)
     await ctx.waitForSignal('renew')
-    return ctx.shouldContinueAsNew ? ctx.continueAsNew({ id, earlier: versions }) : versions
+    return earlier.length === 0 ? ctx.continueAsNew({ id, earlier: versions }) : versions
   })
 }
 export const firstMembership = membershipOf(1)
 
 export const single = limit('single', { concurrency: 1 })
 export const exclusive = workflow('exclusive', { ...FEW_SHARDS, limit: single }, (ctx) => ctx.waitForSignal('release'))
+
+export const perAccount = limit('per-account', { concurrency: 1, perKey: true, ordered: true })
+export const inOrder = workflow(
+  'in-order',
+  { ...FEW_SHARDS, limit: ({ id }) => perAccount.key(id) },
+  async (ctx, { id, amount }) => {
+    await ctx.run(retryUntilOpen, id)
+    await ctx.call(Account, id).deposit(amount)
+  },
+)
+
+export const printing = workflow('printing', FEW_SHARDS, (ctx, page) => ctx.run(print, page))
 
 export const booking = graph('booking', { ...FEW_SHARDS, onFailure: 'fail' }, (w, id) => {
   const booked = w.call(Account, id).deposit(5)
