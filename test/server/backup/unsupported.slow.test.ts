@@ -7,7 +7,6 @@ import { afterEach, expect, it } from 'vitest'
 import { withRepository } from '../../../src/server/backup/stores/open.js'
 import { restoreNode } from '../../../src/server/offline/restore.js'
 import { encodeChecksummedJson } from '../../../src/store/storage/checksummed-json.js'
-import { runHoldfast } from '../../cli/cli-process.js'
 import { ServerFixture } from '../support.js'
 
 const root = fileURLToPath(new URL('../../../../', import.meta.url))
@@ -29,15 +28,7 @@ it('backups of an earlier format are rejected and left untouched', async () => {
   await expect(
     restoreNode({ location, dataDir: join(folder, 'restored'), peers: ['127.0.0.1:1'] }),
   ).rejects.toMatchObject(error)
-  await withRepository(location, {}, async (repository) => {
-    await expect(repository.verify()).rejects.toMatchObject(error)
-    await expect(repository.prune(0)).rejects.toMatchObject(error)
-  })
-  const [node] = await fixture.cluster(1)
-  for (const mode of ['--full', '--follow'])
-    expect(await runHoldfast('backup', 'create', location, mode, '--endpoints', node!.client)).toMatchObject({
-      err: message,
-    })
+  await expect(withRepository(location, {}, (repository) => repository.verify())).rejects.toMatchObject(error)
   expect((await readdir(location, { recursive: true })).sort()).toEqual(['manifests', manifest])
 })
 

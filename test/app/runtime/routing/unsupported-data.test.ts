@@ -16,27 +16,30 @@ describe.each([
 ])('an app with %s', (evidence, key, fields) => {
   const refusal = new RegExp(`^FAILED_PRECONDITION: .*${evidence}, so it is from before Holdfast 0.7.0`)
 
-  /** Such an app has no row for its format either. */
-  async function storeOldRow({ cluster: { db }, hosts: [host] }: Fixture): Promise<void> {
-    await host!.close()
-    const value = { ...(await db.get<object>(key)), ...fields }
-    await db.batch([{ put: key, value, codec: 'msgpack' }, { delete: keys.format('test') }, registryChange('test')])
+  /** Such an app has no row for its format either. The row is put back for the simulator's final check of the app. */
+  function withOldRow(body: (cluster: Fixture['cluster']) => Promise<void>) {
+    return scenario({ modules }, async ({ cluster, hosts: [host] }) => {
+      const { db } = cluster
+      await host!.close()
+      const current = await db.get<object>(key)
+      const old = { put: key, value: { ...current, ...fields }, codec: 'msgpack' } as const
+      await db.batch([old, { delete: keys.format('test') }, registryChange('test')])
+      await body(cluster)
+      await (current === undefined ? db.delete(key) : db.put(key, current, { codec: 'msgpack' }))
+    })
   }
 
   it('is refused by a host, which changes no row', () =>
-    scenario({ modules }, async (fixture) => {
-      const { cluster } = fixture
+    withOldRow(async (cluster) => {
       const readAllRows = () => take(1_000, cluster.db.scan({ includeInternal: true, keyType: 'all', raw: true }))
-      await storeOldRow(fixture)
       const before = await readAllRows()
       expect(await errorOf(cluster.host({ name: 'test', modules }))).toMatch(refusal)
       expect(await readAllRows()).toEqual(before)
     }))
 
   it('is refused by a caller', () =>
-    scenario({ modules }, async (fixture) => {
-      await storeOldRow(fixture)
-      const call = async () => (await fixture.cluster.app({ name: 'test' })).entity(List, 'a').add(1)
+    withOldRow(async (cluster) => {
+      const call = async () => (await cluster.app({ name: 'test' })).entity(List, 'a').add(1)
       expect(await errorOf(call())).toMatch(refusal)
     }))
 })
