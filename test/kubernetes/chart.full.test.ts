@@ -151,10 +151,10 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
   })
 
   it.each<[string, Values, string[]]>([
-    ['the tag of the nodes', { nodes: { tag: '0.7.1' } }, ['node']],
+    ['the tag of the nodes', { nodes: { tag: '0.8.1' } }, ['node']],
     [
       'the tag of the runners',
-      { runners: { tag: '0.6.9' } },
+      { runners: { tag: '0.7.9' } },
       ['backup', 'backup-follow', 'console', 'runner', 'setup'],
     ],
     ['the list of apps', { apps: [{ name: 'other' }] }, ['runner', 'setup']],
