@@ -69,7 +69,7 @@ const UNBRANDED_CLASSES = {
     'UnknownFormatError',
     'UnstorableResultError',
   ],
-  'created and tested by the CLI or the console': ['MalformedRowError'],
+  'created and tested by the CLI or the console': ['MalformedRowError', 'UnsupportedAppError'],
   "created and tested by the workflow's copy": ['Ref'],
   "created and tested by the table's copy": ['BuildSuperseded', 'DryRunEnded'],
 }

@@ -19,6 +19,7 @@ import {
 } from '../../../common/base/checks.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { formatKey } from '../../../common/base/format-key.js'
+import { describeUnsupportedData } from '../../../common/base/library.js'
 import { quoteForShell } from '../../../common/base/shell.js'
 import { SHARDS_MAX } from '../../model/entity/definition.js'
 import type { RowKey } from '../../model/entity/rows.js'
@@ -90,6 +91,13 @@ export class MalformedRowError extends HoldfastError {
   }
 }
 
+/** A format number in the registry shows that an app is from before 0.7.0. */
+export class UnsupportedAppError extends HoldfastError {
+  constructor(app: string, evidence: string) {
+    super('FAILED_PRECONDITION', describeUnsupportedData(`the app ${app} has ${evidence}`))
+  }
+}
+
 export function hasShape(value: unknown, shape: Validator): boolean {
   return shape(value) && isWithinDepth(value, ROW_DEPTH_MAX)
 }
@@ -106,12 +114,13 @@ export async function readChecked<T>(db: Holdfast, key: RowKey, shape: Validator
   return entry && { ...entry, value: checkedValue<T>(entry, shape) }
 }
 
-/** Lists something of several apps, without those that have a malformed row. `holdfast app list` reports these. */
+/** Lists something of several apps, without those whose rows are malformed or too old. `holdfast app list` reports these. */
 export async function listOfIntactApps<T>(apps: readonly string[], list: (app: string) => Promise<T[]>): Promise<T[]> {
-  const skipIfMalformed = (error: unknown) => {
-    if (apps.length > 1 && error instanceof MalformedRowError) return []
+  const skipIfUnreadable = (error: unknown) => {
+    const isUnreadable = error instanceof MalformedRowError || error instanceof UnsupportedAppError
+    if (apps.length > 1 && isUnreadable) return []
     throw error
   }
-  const lists = await Promise.all(apps.map((app) => list(app).catch(skipIfMalformed)))
+  const lists = await Promise.all(apps.map((app) => list(app).catch(skipIfUnreadable)))
   return lists.flat()
 }

@@ -3,6 +3,7 @@ import { workflow } from '../../../../src/app/index.js'
 import { EMPTY_CATALOG } from '../../../../src/app/model/entity/indexes/catalog.js'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
+import { listOfIntactApps } from '../../../../src/app/runtime/base/row-shapes.js'
 import { readRegistry, registryChange } from '../../../../src/app/runtime/routing/registry.js'
 import { errorOf, type Fixture, List, scenario, take } from '../entities/fixtures.js'
 
@@ -35,6 +36,12 @@ describe.each([
       const before = await readAllRows()
       expect(await errorOf(cluster.host({ name: 'test', modules }))).toMatch(refusal)
       expect(await readAllRows()).toEqual(before)
+    }))
+
+  it('is left out of a list of several apps, which it would otherwise fail', () =>
+    withOldRow(async ({ db }) => {
+      const list = (app: string) => readRegistry(db, app).then(() => [app])
+      expect(await listOfIntactApps(['test', 'other'], list)).toEqual(['other'])
     }))
 
   it('is refused by a caller', () =>
