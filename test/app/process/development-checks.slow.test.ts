@@ -20,6 +20,14 @@ const changesList = workflow('changes-list', ONE_SHARD, async (ctx) => {
   const items: string[] = []
   await ctx.step('add', () => items.push('pen'))
 })
+const shadowsResult = workflow('shadows-result', ONE_SHARD, async (ctx) => {
+  const text = await ctx.step('reply', () => {
+    let text = ''
+    text += 'hi'
+    return text
+  })
+  return ctx.step('save', () => text)
+})
 
 const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
 let app: App
@@ -27,7 +35,7 @@ let app: App
 beforeAll(async () => {
   vi.stubEnv('HOLDFAST_CHECK_REPLAY', '1')
   const cluster = await startLocalCluster({ nodes: 1 })
-  const workflows = [readsTenant, setsTimer, changesList]
+  const workflows = [readsTenant, setsTimer, changesList, shadowsResult]
   app = await createApp(cluster.db, { name: 'test', workflows, logger, timeout: '1m', watchdogTimeout: 0 })
   return () => app.close().then(() => cluster.stop())
 })
@@ -43,4 +51,8 @@ it('a real timer outside a step makes the run stuck', async () => {
 it('a variable that a body changes is logged', async () => {
   await app.invoke(changesList)
   expect(logger.warn.mock.calls.flat()).toContainEqual(expect.stringContaining('the step add uses items.push'))
+})
+
+it('a variable that is not initialized yet does not stop a run', async () => {
+  expect(await app.invoke(shadowsResult)).toBe('hi')
 })

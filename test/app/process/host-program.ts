@@ -15,6 +15,13 @@ const misbehaviors = {
   },
   // The child ends when this process does.
   exec: () => execFileSync('sh', ['-c', 'while kill -0 $PPID; do sleep 1; done']),
+  /** The watchdog's probe calls `inspector.url`, and so fails from now on. */
+  hide() {
+    inspector.url = () => {
+      throw new Error('there is no inspector')
+    }
+    block(600_000)
+  },
   exit: () => process.exit(3),
   reject() {
     void Promise.reject(new Error('stray'))

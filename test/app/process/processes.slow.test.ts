@@ -160,6 +160,7 @@ describe('a host process', () => {
   it.each([
     ['exit', 'task long@1 of bad/r ended the process with exit code 3'],
     ['exec', 'a synchronous system call, probably of a task or consumer, blocked the event loop'],
+    ['hide', 'probably of a task or consumer, blocked the event loop'],
   ])('explains why it ends when a task calls %s', async (how, line) => {
     const host = await startHost(how, 2_000, 3_000)
     const closed = once(host, 'close')

@@ -3,6 +3,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import timers from 'node:timers'
 import promised from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { bestEffort } from '../../../common/base/best-effort.js'
 
 /** Thrown when code inside `cluster.run` starts a real timer. Use `cluster.clock` instead. */
 export class RealTimeError extends Error {
@@ -56,9 +57,12 @@ export function isInVirtualTime(): boolean {
 function replaceTimers(): () => void {
   const undo: (() => void)[] = []
   const replace = (holder: object, name: string, what: string) => {
-    const original = Reflect.get(holder, name) as AnyFunction
-    Reflect.set(holder, name, guarded(original, what))
-    undo.push(() => Reflect.set(holder, name, original))
+    // A test's environment may have removed or locked a function, which then stays unguarded.
+    bestEffort(() => {
+      const original = Reflect.get(holder, name) as AnyFunction
+      Reflect.set(holder, name, guarded(original, what))
+      undo.push(() => Reflect.set(holder, name, original))
+    })
   }
   for (const name of NAMES) {
     replace(globalThis, name, name)

@@ -6,6 +6,7 @@
  * (`ObjectRecord`) of every object that user code gives us, and refuse the object if it comes back changed (decision 0052).
  */
 import { isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
+import { bestEffort } from '../../../../common/base/best-effort.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
 import { type Contents, contentsOf, hasContents, restoreContents } from './contents.js'
 import { createObjectTags } from './object-tags.js'
@@ -28,6 +29,9 @@ export interface ObjectRecord {
    */
   readonly isRestorable: boolean
 }
+
+/** How many objects `hasChangedSharedObject` inspects. Getters can make up new ones without end. */
+const INSPECTED_OBJECTS_MAX = 100_000
 
 const records = createObjectTags<ObjectRecord>()
 
@@ -61,7 +65,7 @@ export function recordInitialState(value: unknown): void {
  */
 export function expectUnshared(what: string, value: unknown, scope: SharingScope = Symbol()): boolean {
   if (!isObject(value)) return false
-  const { hasOwnChange, hasForeignChange } = findChanges(value, scope)
+  const { hasOwnChange, hasForeignChange } = findChanges(value, scope, 'strict')
   if (hasForeignChange) throw changedConstantError(`${what} contains`)
   return hasOwnChange
 }
@@ -69,31 +73,44 @@ export function expectUnshared(what: string, value: unknown, scope: SharingScope
 /**
  * Like `expectUnshared`, but it normally returns true instead of throwing. It is for code that may change a shared
  * object on purpose, such as a cache. True means that an object has been changed since somebody else gave it to us.
+ * It skips the objects that it cannot read.
  *
  * @throws HoldfastError `COMMAND_FAILED` only if that object is part of an initial state, and so has been restored.
  */
 export function hasChangedSharedObject(what: string, value: object, scope: SharingScope): boolean {
-  const { hasForeignChange, hasRestored } = findChanges(value, scope)
+  const { hasForeignChange, hasRestored } = findChanges(value, scope, 'bestEffort')
   if (hasRestored) throw changedConstantError(`${what} contains`)
   return hasForeignChange
 }
 
-function findChanges(value: object, scope: SharingScope) {
+function findChanges(value: object, scope: SharingScope, mode: 'strict' | 'bestEffort') {
   const pending = [value]
   let revisited: Set<object> | undefined
+  let objectsLeft = mode === 'strict' ? Number.POSITIVE_INFINITY : INSPECTED_OBJECTS_MAX
   let hasOwnChange = false
   let hasForeignChange = false
   let hasRestored = false
   for (const object of pending) {
-    // The parts of a state are protected by their proxies.
-    if (targetOf(object) !== undefined || !isContainer(object) || revisited?.has(object)) continue
+    if (objectsLeft === 0) break
+    objectsLeft--
+    if (revisited?.has(object)) continue
     const record = findRecord(object)
-    const contents = record === undefined ? addRecord(object, scope) : contentsOf(object)
-    for (const inner of contents) if (isObject(inner)) pending.push(inner)
-    if (record === undefined) continue
-    revisited ??= new Set()
-    revisited.add(object)
-    if (hasContents(object, record.contents)) continue
+    try {
+      // The parts of a state are protected by their proxies.
+      if (targetOf(object) !== undefined || !isContainer(object)) continue
+      const contents = record === undefined ? addRecord(object, scope) : contentsOf(object)
+      for (const inner of contents) if (isObject(inner)) pending.push(inner)
+      if (record === undefined) continue
+      revisited ??= new Set()
+      revisited.add(object)
+      if (hasContents(object, record.contents)) continue
+    } catch (error) {
+      if (mode === 'strict') throw error
+      revisited ??= new Set()
+      revisited.add(object)
+      for (const inner of readableFieldsOf(object)) if (isObject(inner)) pending.push(inner)
+      continue
+    }
     if (record.scope === scope) {
       hasOwnChange = true
       continue
@@ -108,6 +125,12 @@ function findChanges(value: object, scope: SharingScope) {
     }
   }
   return { hasOwnChange, hasForeignChange, hasRestored }
+}
+
+/** Returns the values of an object's fields, without calling its getters. */
+function readableFieldsOf(object: object): unknown[] {
+  const descriptors = bestEffort(() => Object.getOwnPropertyDescriptors(object)) ?? {}
+  return Object.values<PropertyDescriptor>(descriptors).map(({ value }) => value)
 }
 
 /** Like `expectUnshared`, but leaves the children of a new object to the caller, which is visiting them anyway. */

@@ -7,7 +7,11 @@
  *
  * The check finds the paths in the body's source, such as `order.items`, and looks up their values in its closure. It
  * flattens each value into a list of parts, and compares the lists from the start and from the end of the step.
+ *
+ * It runs none of the author's code, such as getters and the traps of proxies, and leaves out what it cannot read.
  */
+import { types } from 'node:util'
+import { bestEffort } from '../../../../common/base/best-effort.js'
 import { type ClosureScope, scopesOf } from './closures.js'
 
 /** To bound the cost, a body in a loop is checked only in its first iterations, and a large value only in part. */
@@ -30,16 +34,17 @@ export class CapturedVariables {
    * The signatures of the scopes around the workflow function. These outlive a run, like a module's scope, so steps may
    * change their variables.
    */
-  #outerScopes: Set<string> | undefined
+  #outerScopes: readonly string[] | undefined
 
   constructor(handler: object) {
     this.#handler = handler
   }
 
   watch(step: string, body: object): void {
-    const checks = this.#checksBySource.get(String(body)) ?? 0
+    const source = sourceOf(body)
+    const checks = this.#checksBySource.get(source) ?? 0
     if (checks >= CHECKS_PER_BODY_MAX) return
-    this.#checksBySource.set(String(body), checks + 1)
+    this.#checksBySource.set(source, checks + 1)
     const before = this.#snapshotOf(body)
     if (before.size > 0) this.#open.set(step, { body, before })
   }
@@ -50,7 +55,8 @@ export class CapturedVariables {
     if (watched === undefined) return null
     this.#open.delete(step)
     for (const [path, parts] of this.#snapshotOf(watched.body)) {
-      const before = watched.before.get(path) ?? []
+      const before = watched.before.get(path)
+      if (before === undefined) continue
       if (before.length === parts.length && parts.every((part, index) => Object.is(part, before[index]))) continue
       return (
         `the step ${step} uses ${path}, which changed while the step was open. If its body makes the change, a replay ` +
@@ -61,17 +67,31 @@ export class CapturedVariables {
   }
 
   #snapshotOf(body: object): Snapshot {
-    const outerScopes = this.#outerScopes ?? new Set(scopesOf(this.#handler).map(signatureOf))
-    this.#outerScopes = outerScopes
-    const scopes = scopesOf(body).filter((scope) => !outerScopes.has(signatureOf(scope)))
+    const scopes = this.#scopesOfRun(body)
     const snapshot: Snapshot = new Map()
-    for (const path of new Set(String(body).replace(STRING_OR_COMMENT, '').match(PATH))) {
+    for (const path of new Set(sourceOf(body).replace(STRING_OR_COMMENT, '').match(PATH))) {
       const [variable = '', ...properties] = path.split(/\??\./)
       const scope = scopes.find(({ object }) => variable in object)
-      if (scope !== undefined) snapshot.set(path, partsOf(properties.reduce(propertyOf, scope.object[variable])))
+      if (scope === undefined) continue
+      // Node.js 24 throws for a variable that is not initialized yet, such as the `const` that awaits this very step.
+      const parts = bestEffort(() => partsOf(properties.reduce(propertyOf, scope.object[variable])))
+      if (parts !== undefined) snapshot.set(path, parts)
     }
     return snapshot
   }
+
+  /** Returns the scopes of a body that belong to its run, or none if they cannot be told from the others. */
+  #scopesOfRun(body: object): ClosureScope[] {
+    this.#outerScopes ??= scopesOf(this.#handler)?.map(signatureOf)
+    const outerScopes = this.#outerScopes
+    if (outerScopes === undefined) return []
+    return scopesOf(body)?.filter((scope) => !outerScopes.includes(signatureOf(scope))) ?? []
+  }
+}
+
+/** Unlike `String(body)`, this works if the function has a `toString` of its own. */
+function sourceOf(body: object): string {
+  return bestEffort(() => Function.prototype.toString.call(body)) ?? ''
 }
 
 /** The inspector returns a new copy of a scope each time, so a scope is recognized by its name and its variables. */
@@ -84,10 +104,14 @@ function signatureOf({ description, object }: ClosureScope): string {
  * the path `items.push` stands for the array `items`.
  */
 function propertyOf(value: unknown, property: string): unknown {
-  return isPlainObject(value) ? Object.getOwnPropertyDescriptor(value, property)?.value : value
+  return isPlainObject(value) ? ownValueOf(value, property) : value
 }
 
-/** Lists a value and what it contains, breadth first. An instance of a class, such as a client, counts as one part. */
+function ownValueOf(object: object, key: string | number): unknown {
+  return Object.getOwnPropertyDescriptor(object, key)?.value
+}
+
+/** Lists a value and what it contains, breadth first. A proxy or an instance of a class counts as one part. */
 function partsOf(value: unknown): unknown[] {
   const parts = [value]
   for (const part of parts) {
@@ -98,11 +122,19 @@ function partsOf(value: unknown): unknown[] {
 }
 
 function membersOf(value: unknown): readonly unknown[] {
-  if (Array.isArray(value)) return value
-  if (value instanceof Map || value instanceof Set) return [...value.keys(), ...value.values()]
-  return isPlainObject(value) ? Object.keys(value).flatMap((key) => [key, propertyOf(value, key)]) : []
+  if (types.isProxy(value)) return []
+  if (Array.isArray(value)) return lastItemsOf(value)
+  if (types.isMap(value)) return [...Map.prototype.keys.call(value), ...Map.prototype.values.call(value)]
+  if (types.isSet(value)) return [...Set.prototype.values.call(value)]
+  return isPlainObject(value) ? Object.keys(value).flatMap((key) => [key, ownValueOf(value, key)]) : []
+}
+
+function lastItemsOf(array: readonly unknown[]): unknown[] {
+  const start = Math.max(0, array.length - PARTS_MAX)
+  return Array.from({ length: array.length - start }, (_, offset) => ownValueOf(array, start + offset))
 }
 
 function isPlainObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+  if (typeof value !== 'object' || value === null || types.isProxy(value)) return false
+  return Object.getPrototypeOf(value) === Object.prototype
 }
