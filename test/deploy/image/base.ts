@@ -1,8 +1,17 @@
 // Makes a stand-in for the official Node.js image, so that the test needs no container registry.
 import { execFile } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, realpathSync, renameSync, symlinkSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { homedir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { readDeployFile } from '../manifests.js'
 
@@ -20,9 +29,36 @@ export async function outputOf(program: string, ...args: string[]): Promise<stri
 export async function installBase(rootfs: string, packages: readonly string[] = []): Promise<void> {
   await installDebian(rootfs, packages)
   const npmCli = realpathSync(await outputOf('which', 'npm'))
-  cpSync(process.execPath, join(rootfs, 'usr/local/bin/node'))
+  await copyNode(join(rootfs, 'usr/local/bin'))
   cpSync(dirname(dirname(npmCli)), join(rootfs, 'usr/local/lib/node_modules/npm'), { recursive: true })
   symlinkSync('../lib/node_modules/npm/bin/npm-cli.js', join(rootfs, 'usr/local/bin/npm'))
+}
+
+/**
+ * Copies this machine's Node.js into `folder`, so that any user can run it there.
+ *
+ * The official build is one file. That of conda-forge brings its own libraries, and looks for them in `../lib` and in
+ * `./lib`. They go into the second, because those in /usr/local/lib would replace Debian's for all programs.
+ */
+async function copyNode(folder: string): Promise<void> {
+  cpSync(process.execPath, join(folder, 'node'))
+  const bin = dirname(process.execPath)
+  const words = (await outputOf('ldd', process.execPath)).split(/\s+/)
+  for (const library of words.filter((word) => word.startsWith(`${bin}/../lib/`))) {
+    mkdirSync(join(folder, 'lib'), { recursive: true })
+    writeFileSync(join(folder, 'lib', basename(library)), withoutPath(readFileSync(library), dirname(bin)))
+  }
+}
+
+/**
+ * Replaces a path in a library with one of the same length that does not exist. Conda writes the folder of its
+ * installation into OpenSSL, which reads its settings there. Node.js does without them if they are missing, but refuses
+ * to start if it may not look, as in the home of root.
+ */
+function withoutPath(library: Buffer, path: string): Buffer {
+  const missing = '/'.padEnd(Buffer.byteLength(path), '_')
+  for (let at = library.indexOf(path); at >= 0; at = library.indexOf(path, at + 1)) library.write(missing, at)
+  return library
 }
 
 async function installDebian(rootfs: string, packages: readonly string[]): Promise<void> {
