@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# Sourced by .ci/run and .ci/full: installs the Debian packages that the tests need, and builds the checkout.
+# Sourced by .ci/run and .ci/full: installs Node and the Debian packages that the tests need, and builds the checkout.
+source .ci/node.sh
 
 python_with_grpc() {
   local candidate
@@ -36,6 +37,10 @@ install_release_tools() {
 }
 
 prepare_machine() {
+  # This comes before the build, which installs the npm packages again if they are for another version of Node.
+  use_node "$(cat .node-version)" || exit
+  echo "Node $(node --version)"
+
   local missing=()
   python_with_grpc >/dev/null || missing+=(python3 python3-grpcio)
   command -v protoc >/dev/null || missing+=(protobuf-compiler)

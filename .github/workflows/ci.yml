@@ -18,13 +18,14 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  # Of all checks, only the README's two commands also run on Node 20: `npm test` here, and both in .ci/run.
   test:
     name: npm test (Node ${{ matrix.node }}, ${{ matrix.os }})
     strategy:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, macos-latest]
-        node: [20, 22, 24]
+        node: [20, 24]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:
@@ -44,7 +45,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version-file: .node-version
       - name: Packages that users install
         run: npm audit --package-lock-only --omit=dev --audit-level=low
       - name: Development tools
@@ -60,7 +61,9 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version-file: .node-version
+      # The script gets Node 20 from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       # Fault injection needs root, for loop devices, cgroups and network namespaces.
       - run: sudo env "PATH=$PATH" .ci/run
 
@@ -96,7 +99,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version-file: .node-version
       - uses: mamba-org/setup-micromamba@v2
       # Fault injection needs root, for loop devices, cgroups and network namespaces.
       - run: sudo env "PATH=$PATH" .ci/full "$STAGE"
@@ -109,7 +112,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version-file: .node-version
           cache: npm
       - run: npm test -- --coverage
       - uses: actions/upload-artifact@v5

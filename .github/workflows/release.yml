@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version-file: .node-version
       - run: npm run build
       - run: node tools/release.mjs build --tag "$GITHUB_REF_NAME" --repository "$GITHUB_REPOSITORY"
       - run: node tools/release.mjs publish --tag "$GITHUB_REF_NAME" --repository "$GITHUB_REPOSITORY" --dry-run
@@ -60,7 +60,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version-file: .node-version
           registry-url: https://registry.npmjs.org
       # By its id, because any job of this run could replace an artifact of the same name.
       - uses: actions/download-artifact@v6

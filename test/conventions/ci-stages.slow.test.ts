@@ -117,3 +117,7 @@ it.each(['.ci/run', '.ci/full'])('the stages of %s have distinct names', (script
   expect(names).toContain('verify')
   expect(names).toEqual([...new Set(names)])
 })
+
+it.each(['.ci/run', '.ci/full'])("%s checks the README's commands", (script) => {
+  expect(execFileSync(join(root, script), ['--list'], { encoding: 'utf8' }).split('\n')).toContain('readme')
+})
