@@ -7,7 +7,7 @@ import type { CaseName, Measurement } from './memory-costs-main.js'
 
 const MAIN = fileURLToPath(new URL('./memory-costs-main.js', import.meta.url))
 /** Compiled code is on the heap too, so it must neither grow nor shrink between two measurements. */
-const FLAGS = ['--expose-gc', '--no-opt', '--no-sparkplug', '--no-flush-bytecode']
+const FLAGS = ['--expose-gc', '--no-opt', '--no-maglev', '--no-sparkplug', '--no-flush-bytecode']
 /** The estimates are for objects, which take three times as much as a string of the same encoded size. */
 const OVERESTIMATE_MAX = 4
 let cluster: ProcessCluster
