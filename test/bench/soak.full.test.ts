@@ -36,7 +36,7 @@ it('a comparison of heap snapshots names the leaked objects and the field that r
       setImmediate(() => v8.writeHeapSnapshot(name))
     }`
   // The stack or a running optimization would be a shorter path to the array.
-  await run(process.execPath, ['--no-opt', '--eval', program], { cwd: folder })
+  await run(process.execPath, ['--no-opt', '--no-maglev', '--eval', program], { cwd: folder })
   const [largest] = growthBetween(await readCensus(join(folder, 'before')), await readCensus(join(folder, 'after')))
   expect(largest).toMatchObject({ type: 'Visit', count: 10_000, retainer: 'Tracker.#visits' })
 })
