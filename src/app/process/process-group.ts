@@ -18,6 +18,12 @@ const GUARDED = `(trap '' TERM INT HUP; read _ <&4; kill -9 0) >/dev/null 2>&1 3
 const GUARDED_COMMAND = `(trap '' TERM INT HUP QUIT USR1 USR2; (read _ <&4; kill -9 0) &) >/dev/null 2>&1; exec "$@" 4<&-`
 
 /**
+ * The options of a Node.js process whose memory is limited. V8 sizes its heap for the machine, and does not know that limit.
+ * It would let garbage grow to four times the live data. Since Node 24, its young generation alone could take 128 MiB.
+ */
+export const LIMITED_HEAP_OPTIONS = ['--heap-growing-percent=100', '--max-semi-space-size=16']
+
+/**
  * Starts Node.js in a new process group, with an IPC channel and only the given environment. The whole group is killed when
  * either the child or this process ends. `extraStdio` starts at file descriptor 5.
  */

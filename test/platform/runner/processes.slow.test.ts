@@ -174,6 +174,18 @@ it('a host whose live objects take half of its memory is not killed for its garb
   expect(await Promise.race([exited, survived])).toBe('survived')
 })
 
+it('the young generation of a host takes at most 32 MiB, however large the machine is', async () => {
+  const { processes, lines } = setUp({}, 512)
+  const source = await sourceOf(`${APP}const kept = []
+    for (let n = 0; n < 10_000_000; n++) kept[n % 200_000] = { n, list: [n] }
+    const spaces = process.getBuiltinModule('node:v8').getHeapSpaceStatistics()
+    console.log('young MiB', spaces.find((space) => space.space_name === 'new_space').space_size / 2 ** 20)`)
+  const launch = { ...source, app: 'young', id: 1, generation: 1, memoryMb: 512, tasks: null, graceMs: 0 }
+  processes.start(launch, { onReady() {}, onLoad() {}, onExit() {} })
+  const megabytes = await vi.waitUntil(() => /young MiB (\d+)/.exec(JSON.stringify(lines))?.[1], WAIT)
+  expect(Number(megabytes)).toBeLessThanOrEqual(32)
+})
+
 it('a host advertises a name without listening on it', async () => {
   const { processes } = setUp({}, 512, { advertise: 'runner.invalid' })
   const source = { ...(await sourceOf(APP)), app: 'moved' }

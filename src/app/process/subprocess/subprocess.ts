@@ -5,7 +5,7 @@ import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import pidusage from 'pidusage'
 import { hostModuleUrl } from '../../../common/process/package.js'
-import { spawnNodeGroup } from '../process-group.js'
+import { LIMITED_HEAP_OPTIONS, spawnNodeGroup } from '../process-group.js'
 import {
   decodeMessage,
   encodeMessage,
@@ -41,8 +41,7 @@ export class Subprocess {
 
   constructor(memoryMb: number) {
     const main = fileURLToPath(hostModuleUrl('app/process/subprocess/main'))
-    // Without the first option, V8 lets garbage grow to four times the live data.
-    const child = spawnNodeGroup(['--heap-growing-percent=100', ...loaderOptions(), main], process.env, ['pipe'])
+    const child = spawnNodeGroup([...LIMITED_HEAP_OPTIONS, ...loaderOptions(), main], process.env, ['pipe'])
     this.#process = child
     const sampler = setInterval(() => void this.#checkMemory(memoryMb), SAMPLE_INTERVAL_MS)
     this.exited = new Promise<string>((resolve) => {
