@@ -173,6 +173,7 @@ describe('our codecs agree with protobufjs', () => {
           others: isMember ? [] : [peerAddress],
           initialMembers: isMember ? ['a', 'b'] : [],
           incarnation: INCARNATION,
+          rangeVersion: 1,
         }
         expectRoundTrip(Peer.identify, 'response', found)
         const ballot = { round: info.node, token: 'a' }
