@@ -212,8 +212,9 @@ export class CallOrder {
   }
 
   #writtenKeysIn(span: Span): Key[] {
-    const keys = this.#newestWriteByKey.values().map(({ key }) => key)
-    return keys.filter((key) => contains(span, key))
+    const keys: Key[] = []
+    for (const key of this.#newestWriteByKey.keys()) if (contains(span, key)) keys.push(key)
+    return keys
   }
 
   /** Fences a write of unknown outcome. Until that is done, later writes list it as abandoned. */

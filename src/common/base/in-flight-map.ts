@@ -42,6 +42,11 @@ export class InFlightMap<K, V> {
     this.#entries = new Map()
   }
 
+  /** Unlike `values`, this makes no copy, so the map must not change during the iteration. */
+  keys(): Iterable<K> {
+    return this.#entries.keys()
+  }
+
   /** Returns a copy, which later changes to the map do not affect. */
   values(): V[] {
     return [...this.#entries.values()]

@@ -110,14 +110,22 @@ export function endOfStorage(storage: StorageId): Uint8Array {
 
 /** Extracts the user key and version. Throws CorruptionError if the bytes are not a record key. */
 export function decodeRecordKey(bytes: Uint8Array): { key: Key; version: Version } {
-  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  const end = buffer.length - VERSION_BYTES - TERMINATOR_BYTES
-  if (end < STORAGE_BYTES || buffer[end] !== 0 || buffer[end + 1] !== TERMINATOR) {
-    throw new CorruptionError(`malformed state record key of ${buffer.length} bytes`)
+  const end = bytes.length - VERSION_BYTES - TERMINATOR_BYTES
+  if (end < STORAGE_BYTES || bytes[end] !== 0 || bytes[end + 1] !== TERMINATOR) {
+    throw new CorruptionError(`malformed state record key of ${bytes.length} bytes`)
   }
-  const escaped = buffer.toString('latin1', STORAGE_BYTES, end)
-  const key = (escaped.includes('\0') ? escaped.replaceAll('\0\xff', '\0') : escaped) as Key
-  return { key, version: versionOf(bytes) }
+  return { key: unescapedKey(bytes, end), version: versionOf(bytes) }
+}
+
+/** A tuple has a zero after each of its strings, and `replaceAll` takes several times as long as this loop. */
+function unescapedKey(bytes: Uint8Array, end: number): Key {
+  const unescaped = Buffer.allocUnsafe(end - STORAGE_BYTES)
+  let length = 0
+  for (let at = STORAGE_BYTES; at < end; at++) {
+    unescaped[length++] = bytes[at]!
+    if (bytes[at] === 0 && bytes[at + 1] === ESCAPE) at++
+  }
+  return unescaped.toString('latin1', 0, length) as Key
 }
 
 export function versionOf(recordKey: Uint8Array): Version {
