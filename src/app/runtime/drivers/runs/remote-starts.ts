@@ -31,6 +31,8 @@ export class RemoteStarts {
    * `replaces` has the `startedAt` of that run, or is undefined if the id had no run.
    */
   readonly #builds = new WeakMap<Call, { readonly replaces: number | undefined; readonly built: BuiltByWorker }>()
+  /** The starts of unused ids whose version this host has. Finding that out decodes the input, so it is done only once. */
+  readonly #hostedStarts = new WeakSet<Call>()
 
   constructor(shard: Shard, dispatcher: Dispatcher) {
     this.#shard = shard
@@ -81,9 +83,14 @@ export class RemoteStarts {
 
   /** Returns the run that the call would start, if this host cannot build it and no worker has done so yet. */
   #startNeedingWorker(run: RunState | undefined, call: Call): (NewRun & { readonly version: number }) | undefined {
+    if (run === undefined && this.#hostedStarts.has(call)) return undefined
     const start = this.builtFor(run, call) === undefined ? newRunOf(call, run) : undefined
     const hosted = workflowOf(this.#shard.definition)
-    if (start?.version === undefined || hosted.hostedVersions.has(start.version)) return undefined
+    if (start === undefined) return undefined
+    if (start.version === undefined || hosted.hostedVersions.has(start.version)) {
+      if (run === undefined) this.#hostedStarts.add(call)
+      return undefined
+    }
     // A caller may have built the graph itself.
     if (start.graph !== undefined && acceptsGraph(hosted, start.graph)) return undefined
     return { ...start, version: start.version }
