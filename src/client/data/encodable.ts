@@ -67,7 +67,7 @@ export function isSimple(value: unknown, depth = 0): boolean {
   if (value === null) return true
   if (depth > DEPTH_MAX) return false
   if (Array.isArray(value)) {
-    for (const inner of value) if (!isSimple(inner, depth + 1)) return false
+    for (let at = 0; at < value.length; at++) if (!isSimple(value[at], depth + 1)) return false
     return true
   }
   if (value.constructor !== Object) return value.constructor === Uint8Array

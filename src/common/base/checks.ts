@@ -8,7 +8,11 @@ export function exactly(expected: unknown): Validator {
 }
 
 export function anyOf(...checks: readonly Validator[]): Validator {
-  return (value) => checks.some((check) => check(value))
+  // This runs for each optional field of each frame, and `some` would allocate a closure.
+  return (value) => {
+    for (let at = 0; at < checks.length; at++) if (checks[at]!(value)) return true
+    return false
+  }
 }
 
 export function listOf(check: Validator): Validator {
@@ -22,10 +26,10 @@ export function tupleOf(...checks: readonly Validator[]): Validator {
 
 /** Matches a plain object that has only these fields. A missing field is checked as undefined. */
 export function objectOf(fields: Readonly<Record<string, Validator>>): Validator {
-  const checks = Object.entries(fields)
+  const names = Object.keys(fields)
   return (value) =>
     (value as object | null | undefined)?.constructor === Object &&
-    checks.every(([name, check]) => check((value as Record<string, unknown>)[name])) &&
+    names.every((name) => fields[name]!((value as Record<string, unknown>)[name])) &&
     Object.keys(value as object).every((name) => Object.hasOwn(fields, name))
 }
 

@@ -91,7 +91,7 @@ function encodeElement(element: unknown, tuple: readonly unknown[], index: numbe
     case 'object':
       if (element === null) return '\x01'
       if (isBytes(element)) return `\x04${escapeZeros(binaryFromBytes(element))}\0`
-      if (Array.isArray(element)) return encodeNested(element, [...path, index])
+      if (Array.isArray(element)) return encodeNested(element, path.concat(index))
       throw invalidElement(`an object (${element.constructor?.name ?? 'without prototype'})`, [...path, index])
     default:
       throw invalidElement(`a ${typeof element}`, [...path, index])
