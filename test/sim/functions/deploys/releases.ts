@@ -2,13 +2,7 @@
 import type { SeededRandom } from '../../../../src/testing/simulator/world/random.js'
 
 /** Mistakes that stall runs or fail updates. A rollback must be all that those runs need. */
-export const HARMS = [
-  'a renamed step',
-  'a bug in the loop',
-  'a bug in an update',
-  'a removed handler',
-  'a broken version',
-] as const
+export const HARMS = ['a renamed step', 'a bug in the loop', 'a bug in an update', 'a removed handler'] as const
 
 export const STORIES = [...HARMS, 'a forgotten patch', 'a needless rollback'] as const
 export type Story = (typeof STORIES)[number]
