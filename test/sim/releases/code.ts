@@ -16,8 +16,8 @@ import { ON_PURPOSE } from '../entities/model.js'
 import type { OrderedWorkload } from '../workflows/ordered.js'
 import type { Oracle } from './oracle.js'
 import { type Release, VERSIONS } from './releases.js'
-import { defineSubscription } from './subscription.js'
-import { newValue, type Sent, schemaOf, type Value } from './values.js'
+import { defineSubscription, type Judges } from './subscription.js'
+import { newValue, type Result, type Sent, schemaOf, type Value } from './values.js'
 
 /** A workflow function, a graph and a `fn`. */
 export const TARGETS = ['subscription', 'invoice', 'charge'] as const
@@ -29,15 +29,21 @@ export interface Errand {
   readonly target: Target
   /** The id of the run that gets the value. */
   readonly id: string
-  readonly value: Sent
+  /** Undefined for a start without an input. */
+  readonly value: Sent | undefined
+  /** The version of a child's definition, if it is not that of its parent. */
+  readonly childVersion?: number
   /** How long a workflow waits first, so that a deploy can come between its start and the value. */
   readonly delayMs: number
 }
 
+type TargetWorkflow = Workflow<Sent | undefined, Result>
+
 /** The parts of a release that a caller imports. */
 export interface Exports {
   readonly version: number
-  readonly targets: Readonly<Record<Target, Workflow<Sent>>>
+  readonly targets: Readonly<Record<Target, TargetWorkflow>>
+  /** These two return the result of their child or `fn`, and those of a map in an array. */
   readonly relay: Workflow<Errand>
   readonly fanout: Workflow<Errand>
 }
@@ -50,13 +56,15 @@ interface CodeOptions {
 }
 
 export class Code {
+  readonly #judges: Judges
   readonly #oracle: Oracle
   readonly #shards: number
   readonly #ordered: OrderedWorkload | null
   readonly #scheduled: { readonly target: Target; readonly value: Sent }
 
-  constructor(oracle: Oracle, { shards, scheduledTarget, ordered }: CodeOptions) {
-    this.#oracle = oracle
+  constructor(judges: Judges, { shards, scheduledTarget, ordered }: CodeOptions) {
+    this.#judges = judges
+    this.#oracle = judges.oracle
     this.#shards = shards
     this.#ordered = ordered
     this.#scheduled = { target: scheduledTarget, value: newValue('scheduled') }
@@ -81,31 +89,32 @@ export class Code {
     return this.#define(release, release.newest)
   }
 
-  #define(release: Release, version: number) {
+  #defineTargets(release: Release, version: number) {
     const oracle = this.#oracle
     const options = { version, shards: this.#shards }
     const schema = schemaOf(oracle, version)
-    const accept = (receiver: string, value: Value) => {
+    const accept = (receiver: string, runId: string, value: Value): Result => {
       oracle.expectOwn(version, value, receiver)
-      if (value.isBroken && !oracle.repaired.has(value.ticket)) throw new NonRetryableError(ON_PURPOSE)
+      if (oracle.failingRuns.has(runId)) throw new NonRetryableError(ON_PURPOSE)
       oracle.onArrival(version, value)
+      return { version, ticket: value.ticket }
     }
 
     const attempted = new Set<string>()
     const retries = { maxAttempts: 10, backoff: { initial: 300 } }
-    const charge = fn('charge', { ...options, ...retries, input: schema }, ({ idempotencyKey }, input) => {
+    const charge = fn('charge', { ...options, ...retries, input: schema }, ({ idempotencyKey, runId }, input) => {
       oracle.expectOwn(version, input, 'a fn')
       oracle.expectAlwaysSame(`the input of the step ${idempotencyKey} of ${input.ticket}`, input.stamp)
       // The first attempt under each release fails, so that another one gets the input again.
-      const isFirst = !attempted.has(input.ticket)
-      attempted.add(input.ticket)
+      const isFirst = !attempted.has(runId)
+      attempted.add(runId)
       if (isFirst) throw new Error(ON_PURPOSE)
-      accept('a fn', input)
+      return accept('a fn', runId, input)
     })
 
-    const book = task('book', { version }, (_, input: Value, note: Value | null, _close: unknown) => {
-      if (note !== null) accept('a task of a graph', note)
-      accept('a task of a graph', input)
+    const book = task('book', { version }, ({ runId }, input: Value, note: Value | null, _close: unknown) => {
+      if (note !== null) accept('a task of a graph', runId, note)
+      return accept('a task of a graph', runId, input)
     })
     const graphOptions = {
       ...options,
@@ -119,29 +128,37 @@ export class Code {
       return w.run(book, input, note, input.awaits === undefined ? null : w.waitForSignal('close'))
     })
 
-    const subscription = defineSubscription(oracle, release, options)
-    const targets = { subscription, invoice, charge } as Record<Target, Workflow<Sent>>
+    const subscription = defineSubscription(this.#judges, release, options)
+    const targets = { subscription, invoice, charge } as Record<Target, TargetWorkflow>
+    return { targets, book, charge }
+  }
+
+  #define(release: Release, version: number) {
+    const options = { version, shards: this.#shards }
+    const { targets, book, charge } = this.#defineTargets(release, version)
+    const startOf = ({ target, value, childVersion = version }: Errand) => ({
+      target: (childVersion === version ? targets : this.#defineTargets(release, childVersion).targets)[target],
+      input: inputFor(childVersion, value),
+    })
 
     const relay = workflow('relay', { ...options, onFailure: 'fail' }, async (ctx, errand: Errand) => {
       const { how, id } = errand
-      const target = targets[errand.target]
-      const input = { ...errand.value, madeFor: version }
+      const { target, input } = startOf(errand)
       await ctx.sleep('delay', errand.delayMs)
       if (how === 'start') await ctx.send(target, id).start(input)
       if (how === 'signal') await ctx.send(target, id).signal('note', errand.value)
-      if (how === 'child') await ctx.child(target, input)
-      if (how === 'map') await ctx.map(target, [input])
-      if (how === 'task') await ctx.run(charge, input)
-      if (how !== 'compensation') return
+      if (how === 'child') return ctx.child(target, input)
+      if (how === 'map') return ctx.map(target, [input])
+      if (how === 'task') return ctx.run(charge, input)
+      if (how !== 'compensation') return null
       await ctx.step('reserve', () => {}).compensate((undo) => undo.child(target, input))
       throw new NonRetryableError(ON_PURPOSE)
     })
 
-    const fanout = graph('fanout', options, (w, { how, target, value, delayMs }: Errand) => {
-      const input = { ...value, madeFor: version }
-      const later = w.after(w.sleep(delayMs))
-      if (how === 'map') later.map(targets[target], [input])
-      else later.child(targets[target], input)
+    const fanout = graph('fanout', options, (w, errand: Errand) => {
+      const { target, input } = startOf(errand)
+      const later = w.after(w.sleep(errand.delayMs))
+      return errand.how === 'map' ? later.map(target, [input]) : later.child(target, input)
     })
 
     return { version, targets, relay, fanout, book }
@@ -151,7 +168,7 @@ export class Code {
   #defineDesk({ version, targets }: Exports): object[] {
     const runErrand = (ctx: Pick<ConsumerContext, 'send'>, { how, target, id, value }: Errand) => {
       if (how === 'signal') ctx.send(targets[target], id).signal('note', value)
-      else ctx.send(targets[target], id).start({ ...value, madeFor: version })
+      else ctx.send(targets[target], id).start(inputFor(version, value))
     }
     const desk = entity(
       'desk',
@@ -168,4 +185,8 @@ export class Code {
     })
     return [desk, clerk]
   }
+}
+
+export function inputFor(version: number, value: Sent | undefined): Sent | undefined {
+  return value && { ...value, madeFor: version }
 }

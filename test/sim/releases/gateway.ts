@@ -28,7 +28,7 @@ export class Gateway {
       limits: gatewayLimits,
       newRunId: () => app.idempotencyKey(),
     }
-    const access = { authorize: () => true, authorizeId: () => true, operations: ['start'] }
+    const access = { authorize: () => true, authorizeId: () => true, operations: ['start', 'result'] }
     // The targets have one type, which knows nothing of their signals and updates.
     const exposeAny = expose as (target: object, options: object) => Exposure
     this.#service = new HttpService(deps, {
@@ -41,10 +41,13 @@ export class Gateway {
     })
   }
 
-  /** Sends a request that is safe to repeat. Unless it succeeds, this throws an error with the code of the response. */
-  async send(method: 'POST' | 'PUT', path: string, body: { readonly ticket: string }): Promise<void> {
+  /**
+   * Sends a request that is safe to repeat under its key. It returns the body of a 200, and undefined for another success.
+   * Otherwise it throws an error with the code of the response.
+   */
+  async send(method: 'POST' | 'PUT', path: string, { key, body }: { key: string; body: unknown }): Promise<unknown> {
     const target = `/-/runs/${path}`
-    const headers = { 'content-type': 'application/json', 'idempotency-key': body.ticket }
+    const headers = { 'content-type': 'application/json', 'idempotency-key': key }
     let status = 0
     let text = ''
     let onEnd = () => {}
@@ -57,7 +60,7 @@ export class Gateway {
       closed: new Promise((resolve) => {
         onEnd = resolve
       }),
-      readBody: async (onChunk) => void onChunk(Buffer.from(JSON.stringify(body))),
+      readBody: async (onChunk) => void onChunk(Buffer.from(JSON.stringify(body) ?? '')),
       writeHead(code) {
         status = code
       },
@@ -71,5 +74,6 @@ export class Gateway {
     await this.#service.serve(transport, this.#service.match({ method, target, mountPath: '' })!)
     if (status >= 300)
       throw Object.assign(new Error(`${method} ${target}: ${status} ${text}`), { code: JSON.parse(text).code })
+    return status === 200 ? JSON.parse(text) : undefined
   }
 }

@@ -1,16 +1,16 @@
-/** Judges what the simulated app's code gets to see. It knows nothing of how runs are stored. */
+/** Judges what the simulated app's code and its callers get to see. It knows nothing of how runs are stored. */
 import { isDeepStrictEqual as isEqual } from 'node:util'
 import type { World } from '../entities/world.js'
 import type { Traits } from './releases.js'
-import { priceIn, randomTraits, type Stamp, type Value } from './values.js'
+import { priceIn, type Result, randomTraits, type Stamp, type Value } from './values.js'
 
 export class Oracle {
   /** The newest version of the release that was deployed last. */
   newestVersion = 1
   /** Set once the last release runs on all hosts. Endless runs then end. */
   isOver = false
-  /** The tickets of the broken runs that no longer fail. */
-  readonly repaired = new Set<string>()
+  /** The ids of the runs that fail at their end, until their senders repair them. */
+  readonly failingRuns = new Set<string>()
   readonly #world: World
   readonly #traits: ReadonlyMap<number, Traits>
   /** The path of each ticket that has yet to reach the step that it was sent for. */
@@ -59,6 +59,14 @@ export class Oracle {
     if (problem === null) return
     const { padding: _, ...shown } = value
     this.#world.report([`${receiver} got a value ${problem}, in version ${version}: ${JSON.stringify(shown)}`])
+  }
+
+  /** Whoever has started a run by its definition gets a result of that definition's version. */
+  expectResultOf(version: number, result: Result, receiver: string): void {
+    this.count('results')
+    if (version !== this.newestVersion) this.count('results of another version than the newest')
+    if (result.version === version) return
+    this.#world.report([`${receiver} has started version ${version}, and got the result ${JSON.stringify(result)}`])
   }
 
   /** Code gets the same values in every replay. `recorded` is what an earlier execution has stored in the journal. */

@@ -1,4 +1,4 @@
-/** Takes an app through a random history of releases, while values enter its runs by every path. */
+/** Takes an app through a random history of releases, while values enter and leave its runs by every path. */
 import type { App } from '../../../src/app/index.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
@@ -11,16 +11,20 @@ import { OrderedWorkload } from '../workflows/ordered.js'
 import { settles } from '../workflows/simulation.js'
 import { Code, TARGETS, type Target } from './code.js'
 import { Oracle } from './oracle.js'
-import { PATHS, type Path } from './paths.js'
-import { Sender, type SenderDeps } from './sender.js'
+import { PATHS, PATHS_TO_BROKEN_VERSION, type Path } from './paths.js'
+import { MONTHLY_RUN, RoundAudit } from './round-audit.js'
+import { type Assignment, Sender, type SenderDeps } from './sender.js'
 import { Team } from './team.js'
 
 export const FAULTS = ['crash', 'pause', 'zombie', 'deaf to nodes'] as const
 
 /** About the time from one release to the next. Faults are injected, and paths begin, for as long as the releases take. */
 const RELEASE_MS = 2_600
-/** The runs that live through all releases. */
-const ENDLESS_RUNS = 2
+/** The runs that live through all releases. One has a loop within its rounds, which a patch must reach too. */
+const ENDLESS_RUNS = [
+  { id: MONTHLY_RUN, monthsPerRound: 1, delayMs: 0 },
+  { id: 'endless-quarterly', monthsPerRound: 3, delayMs: 300 },
+]
 /** So many consecutive seeds share the paths among them. */
 const SEEDS_FOR_ALL_PATHS = 6
 /** One in so many seeds also has ordered starts. Their limiters' shards make a seed slower. */
@@ -30,10 +34,8 @@ const EXPECTED_LINES = [
   new RegExp(ON_PURPOSE),
   /^warn: .* is stuck/,
   /^warn: .* the run has ended with \d+ unread signals/,
-  /^warn: .* the run stays on version \d until it has read/,
   /^warn: task .*(ignores ctx.signal|after its host had closed)/,
   /^warn: a task of .* succeeded, but (the|its) result/,
-  /^(warn|error): .*migration/,
 ]
 
 /** Most histories are short, because starting hosts is the greatest cost of a seed. */
@@ -84,6 +86,7 @@ class Simulation {
   readonly #world: World
   readonly #random: SeededRandom
   readonly #oracle: Oracle
+  readonly #rounds: RoundAudit
   readonly #code: Code
   readonly #ordered: OrderedWorkload | null
   readonly #team: Team
@@ -99,14 +102,18 @@ class Simulation {
     this.#paths = Object.entries(PATHS).filter((_, index) => (seed + index) % SEEDS_FOR_ALL_PATHS === 0)
     this.#random = world.cluster.random.fork('paths')
     this.#oracle = new Oracle(world)
+    this.#rounds = new RoundAudit(world)
     this.#scheduledTarget = this.#random.pick(TARGETS)
     const hasOrdered = seed % SEEDS_PER_ORDERED === 0
     this.#ordered = hasOrdered ? new OrderedWorkload(world, { bursts: 3, runsPerBurst: 3 }) : null
-    this.#code = new Code(this.#oracle, {
-      shards: world.plan.shards,
-      scheduledTarget: this.#scheduledTarget,
-      ordered: this.#ordered,
-    })
+    this.#code = new Code(
+      { oracle: this.#oracle, rounds: this.#rounds },
+      {
+        shards: world.plan.shards,
+        scheduledTarget: this.#scheduledTarget,
+        ordered: this.#ordered,
+      },
+    )
     this.#team = new Team(world, this.#oracle, this.#code)
   }
 
@@ -115,7 +122,7 @@ class Simulation {
   }
 
   randomEntity(): { type: string; id: string } {
-    return { type: 'subscription', id: 'endless-0' }
+    return { type: 'subscription', id: MONTHLY_RUN }
   }
 
   /** Nobody repairs a run that a release has stalled. The last release alone must let them all finish. */
@@ -123,10 +130,12 @@ class Simulation {
     const world = this.#world
     const db = world.cluster.client()
     const app = await fleet.start()
-    this.#startSenders({ world, app, oracle: this.#oracle, code: this.#code, team: this.#team })
+    const deps = { world, app, oracle: this.#oracle, code: this.#code, team: this.#team }
+    this.#startSenders(deps)
+    this.#whileBusy('the rounds', this.#rounds.follow(db))
     const ordered = this.#ordered
-    if (ordered !== null) this.#startOrdered(ordered, app)
-    await fleet.run(db, () => this.#team.work(fleet, app, this.#releases))
+    if (ordered !== null) this.#whileBusy('the ordered runs', ordered.drive(app))
+    await fleet.run(db, () => this.#team.work(fleet, app, this.#releases, () => this.#sendToBrokenVersion(deps)))
     this.#oracle.isOver = true
     if (!(await settles(world, app, ordered === null ? [this] : [this, ordered], SETTLE_TIMEOUT_MS))) return
     ordered?.verify()
@@ -147,39 +156,57 @@ class Simulation {
     return work
   }
 
-  #startOrdered(ordered: OrderedWorkload, app: App): void {
-    this.#busy.add('the ordered runs')
-    this.#world.spawn(ordered.drive(app).then(() => this.#busy.delete('the ordered runs')))
+  #whileBusy(id: string, work: Promise<unknown>): void {
+    this.#busy.add(id)
+    this.#world.spawn(work.then(() => this.#busy.delete(id)))
   }
 
   #startSenders(deps: SenderDeps): void {
     const random = this.#random
-    for (let index = 0; index < ENDLESS_RUNS; index++) {
-      const endless = { id: `endless-${index}`, target: 'subscription', path: 'an endless run' } as const
-      this.#startSender(deps, { ...endless, delayMs: index * 300 }, (sender) => sender.start({ months: null }))
+    for (const { id, monthsPerRound, delayMs } of ENDLESS_RUNS) {
+      const take = (sender: Sender) => sender.start({ months: null, monthsPerRound })
+      this.#startSender(deps, { id, target: 'subscription', name: 'an endless run', delayMs }, { take })
     }
-    for (const [path, { targets, take }] of this.#paths) {
-      const isScheduled = path === 'a start by a schedule'
-      const id = isScheduled ? 'scheduled' : path.replaceAll(' ', '-')
-      const target = isScheduled ? this.#scheduledTarget : random.pick(targets)
-      this.#startSender(deps, { id, target, path, delayMs: random.between(0, this.#world.plan.store.healedMs) }, take)
+    for (const [name, path] of this.#paths) {
+      const isScheduled = name === 'a start by a schedule'
+      const id = isScheduled ? 'scheduled' : idOf(name)
+      const target = isScheduled ? this.#scheduledTarget : random.pick(path.targets)
+      this.#startSender(deps, { id, target, name, delayMs: random.between(0, this.#world.plan.store.healedMs) }, path)
+    }
+  }
+
+  #sendToBrokenVersion(deps: SenderDeps): void {
+    for (const name of PATHS_TO_BROKEN_VERSION) {
+      const id = idOf(`${name} to release ${this.#team.history.length}`)
+      this.#startSender(
+        deps,
+        { id, target: 'subscription', name, delayMs: 0, release: this.#team.current },
+        PATHS[name]!,
+      )
     }
   }
 
   #startSender(
     deps: SenderDeps,
-    { id, target, path, delayMs }: { id: string; target: Target; path: string; delayMs: number },
-    take: (sender: Sender) => Promise<unknown>,
+    { name, delayMs, ...assignment }: Omit<Assignment, 'hasInput'> & { name: string; delayMs: number },
+    { take, lacksInput }: Omit<Path, 'targets'>,
   ): void {
+    const { id, target } = assignment
     const send = async () => {
       await this.#world.sleep(delayMs)
-      await take(new Sender(deps, { id, target })).catch((cause) => {
-        throw new Error(`${path} to ${target} has failed: ${cause.code} ${cause.details ?? cause.message}`, { cause })
-      })
-      this.#busy.delete(id)
+      const sender = new Sender(deps, { ...assignment, hasInput: !lacksInput })
+      await take(sender)
+      await sender.awaitResult()
+      if (lacksInput) this.#world.count(`path: ${name}`)
     }
-    this.#oracle.expectArrival(id, path)
-    this.#busy.add(id)
-    this.#world.spawn(send())
+    if (!lacksInput) this.#oracle.expectArrival(id, name)
+    const sent = send().catch((cause) => {
+      throw new Error(`${name} to ${target} has failed: ${cause.code} ${cause.details ?? cause.message}`, { cause })
+    })
+    this.#whileBusy(id, sent)
   }
+}
+
+function idOf(name: string): string {
+  return name.replaceAll(/,? /g, '-')
 }
