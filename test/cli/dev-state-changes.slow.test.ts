@@ -258,6 +258,13 @@ describe('holdfast dev', () => {
       { others: [wait('nap')] },
     )
   })
+
+  it('refuses a workflow function that has migrations, as a deploy does', () =>
+    inSession(async ({ save }) => {
+      const removedOption: object = { migrations: { 1: (old: object) => old } }
+      const plan = workflow('plan', { shards: 1, version: 2, ...removedOption }, async () => {})
+      await expect(save({ others: [plan] })).rejects.toThrow(/plan@2 has migrations.*remove migrations/)
+    }))
 })
 
 describe('holdfast deploy still refuses', () => {
