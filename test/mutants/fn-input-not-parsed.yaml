@@ -2,7 +2,7 @@ breaks: ctx.run parses the input of an fn
 standsFor: a refund above the maximum of its schema
 killedBy:
   simulation: releases
-  seed: 4
+  seed: 2
 edits:
   - file: src/app/runtime/worker/functions/execution.ts
     text: |-

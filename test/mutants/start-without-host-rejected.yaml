@@ -2,7 +2,7 @@ breaks: a start waits until a host has its version
 standsFor: an order that is dead-lettered during a rollback
 killedBy:
   simulation: releases
-  seed: 18
+  seed: 20
 edits:
   - file: src/app/runtime/drivers/runs/remote-starts.ts
     text: |-

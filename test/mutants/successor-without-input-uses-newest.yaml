@@ -1,0 +1,11 @@
+breaks: a start that is carried out once the open run has ended keeps its version, also without an input
+standsFor: signals that reach the code of another version
+killedBy:
+  simulation: releases
+  seed: 2
+edits:
+  - file: src/app/model/workflow/commands/successor.ts
+    text: |-
+      ...(version !== undefined && { version }),
+    replacement: |-
+      ...(input !== undefined && version !== undefined && { version }),
