@@ -11,8 +11,8 @@
 
 import { isAction } from '../graphs/graph.js'
 import type { FunctionRun, FunctionState } from '../state/run.js'
-import type { StepState } from '../state/step.js'
-import type { NewStep } from './turn-actions.js'
+import { needsFirstTurn } from '../steps/function-steps.js'
+import type { NewStep, TurnActions } from './turn-actions.js'
 
 const CLEANUP_TIMEOUT_MS_DEFAULT = 3_600_000
 
@@ -29,28 +29,26 @@ export function cleanupDeadlineOf({ phase, cancellation }: FunctionState): numbe
 export function beginCancellation(run: FunctionRun, at: number): void {
   const state = run.function
   const deadline = cleanupDeadlineAfter(run, at)
-  state.cancellation = { stage: 'pending', deadline }
+  state.cancellation = { stage: 'pending', at, precedesRound: needsFirstTurn(state), deadline }
   // A round that has continued as new may have used up most of its own time for cleanup.
   if (state.phase.name === 'cleanup') state.phase = { name: 'cleanup', deadline }
 }
 
-/** Call it for each turn, with the step whose outcome the turn has received and the steps that it has asked for. */
-export function trackCancellation(run: FunctionRun, delivered: StepState | undefined, asked: readonly NewStep[]): void {
+interface Turn extends Pick<TurnActions, 'hasReceivedCancellation'> {
+  readonly steps?: readonly NewStep[]
+}
+
+/** Call it for each turn. */
+export function trackCancellation(run: FunctionRun, { hasReceivedCancellation, steps = [] }: Turn): void {
   const { cancellation } = run.function
   if (cancellation === undefined) return
-  if (cancellation.stage === 'pending' && delivered !== undefined && rejectsAsCancelled(delivered))
-    cancellation.stage = 'received'
-  if (cancellation.stage === 'received' && asked.some(isCleanup)) cancellation.stage = 'lastRound'
+  if (cancellation.stage === 'pending' && hasReceivedCancellation) cancellation.stage = 'received'
+  if (cancellation.stage === 'received' && steps.some(isCleanup)) cancellation.stage = 'lastRound'
 }
 
 /** Whether the function has continued as new, and gets that round although its run is stopping. */
 export function continuesWhileStopping({ cancellation, ending }: FunctionState): boolean {
   return ending?.type === 'continued' && cancellation !== undefined && cancellation.stage !== 'lastRound'
-}
-
-/** A handler's listener ends without an error, and the loser of a race has not been told of the run's cancellation. */
-function rejectsAsCancelled({ cancelReason, status, spec }: StepState): boolean {
-  return cancelReason !== undefined && cancelReason !== 'race' && status !== 'completed' && spec.type !== 'handler'
 }
 
 /** A stopping run refuses all other steps that do work. */

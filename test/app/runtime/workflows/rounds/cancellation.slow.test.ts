@@ -79,6 +79,10 @@ const ITERATIONS = {
     void ctx.sleep('background', '1h')
     return it.guarded(ctx, () => it.importPage(ctx, page))
   },
+  'a catch block around a finally block, beside a sleep that nothing awaits': (ctx, page, it) => {
+    void ctx.sleep('background', '1h')
+    return it.guarded(ctx, () => it.importPage(ctx, page).finally(() => it.cleanUp(ctx, `unlock ${page}`)))
+  },
   'a catch block beside children that nothing awaits': (ctx, page, it) => {
     void ctx.child(it.watcher, undefined)
     return it.guarded(ctx, () => it.importPage(ctx, page))
@@ -264,6 +268,19 @@ describe('a cancel between two rounds', () => {
     ))
 })
 
+it('runTimeout stops a run whose last round still waits for non-cancellable work', () =>
+  withImport(
+    async (ctx, page, it) => {
+      void ctx.nonCancellable(() => ctx.sleep('background', '1m'))
+      await it.importPage(ctx, page)
+    },
+    async ({ run, cluster }) => {
+      await cluster.clock.sleep('6s')
+      expect((await run.describe()).endingAs).toBe('failed')
+    },
+    { runTimeout: '5s' },
+  ))
+
 it('a cancel reaches the catch block after a restart to the first turn', () => {
   const importer = new Importer()
   const waits: Iteration = (ctx, _, it) => it.guarded(ctx, () => ctx.waitForSignal('go'))
@@ -307,6 +324,15 @@ describe('a function that swallows its CancelledError', () => {
         await ctx.sleep('day', '1d').catch(() => {})
       },
       { effects: ['release'], round: 1 },
+    ],
+    [
+      'gets none either if it has awaited the cancelled step only later',
+      async (ctx, _, it) => {
+        const day = ctx.sleep('day', '1d')
+        await ctx.nonCancellable(() => ctx.sleep('meanwhile', '2s'))
+        await day.catch(() => it.cleanUp(ctx))
+      },
+      { effects: ['release'], round: 0 },
     ],
     ['gets no second one', (ctx) => ctx.sleep('day', '1d').catch(() => {}), { effects: [], round: 1 }],
   ])('%s', (_, iteration, expected) =>

@@ -8,7 +8,7 @@ import { take } from '../../entities/fixtures.js'
 import { type Scenario, withHost } from '../fixtures.js'
 
 /** The fields that a host of Holdfast 0.7 would ignore in an event, and so arrive at another state. */
-const NEW_FIELDS = /"(spansRounds|acceptsAnyVersion|options)"/
+const NEW_FIELDS = /"(spansRounds|acceptsAnyVersion|options|hasReceivedCancellation)"/
 
 function importOf(options: WorkflowOptions, effects: string[]) {
   return workflow('import', { shards: 1, ...options }, async (ctx) => {
