@@ -59,14 +59,18 @@ const IDLE_AMOUNTS = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, wa
 export async function simulateEntities(job: EntityJob): Promise<EntityOutcome> {
   const accounts = await simulateAccounts(job)
   if (accounts.violation !== null) return accounts
-  const catalog = await simulateCatalog(job)
+  return joinOutcomes(accounts, await simulateCatalog(job))
+}
+
+/** Returns the outcome of a seed that has run two clusters, of which the first has passed. */
+export function joinOutcomes(first: EntityOutcome, second: EntityOutcome): EntityOutcome {
   return {
-    ...catalog,
-    hash: `${accounts.hash}/${catalog.hash}`,
-    virtualMs: accounts.virtualMs + catalog.virtualMs,
-    counts: Object.fromEntries(totals([accounts.counts, catalog.counts])),
-    limitsHit: Object.fromEntries(totals([accounts.limitsHit, catalog.limitsHit])),
-    lastEvents: [...(catalog.violation === null ? accounts.lastEvents : []), ...catalog.lastEvents],
+    ...second,
+    hash: `${first.hash}/${second.hash}`,
+    virtualMs: first.virtualMs + second.virtualMs,
+    counts: Object.fromEntries(totals([first.counts, second.counts])),
+    limitsHit: Object.fromEntries(totals([first.limitsHit, second.limitsHit])),
+    lastEvents: [...(second.violation === null ? first.lastEvents : []), ...second.lastEvents],
   }
 }
 

@@ -4,12 +4,14 @@ import type { App, HistoryEvent, Run, RunDescription } from '../../../src/app/in
 import type { World } from '../entities/world.js'
 import { type Attempt, type Bank, itemOf, takesItem, writesOutput } from './bank.js'
 import type { Code, Version } from './code.js'
-import { givesUpCleanup, inboxProblems, turnsBefore } from './inbox-audit.js'
+import { givesUpCleanup, inboxProblems, stopEventOf, turnsBefore } from './inbox-audit.js'
 import type { Input, Receipt } from './interpreter.js'
 import type { IndexedTurn, Journals } from './journals.js'
 import type { Operator, Requested } from './operator.js'
 import { callPlainly } from './oracle.js'
 import type { AskedWork, Expected, RunFacts } from './plain-call.js'
+
+export const SWALLOWED = 'has caught its CancelledError and continued as new'
 
 interface Sources {
   readonly world: World
@@ -59,11 +61,13 @@ export class Audit {
       for (const event of events) world.count(event)
       world.count('updates answered', answers.size)
     }
+    world.count('rounds begun while stopping', rounds.length - 1 - (facts.stop?.round ?? rounds.length - 1))
     const requested = operator.requested.get(run.id)
     const problems = [
       ...rounds.flatMap((round, at) => round.problems.map((problem) => `round ${at}, ${problem}`)),
       ...rounds.flatMap((round, at) => [...this.#attemptProblems(run.id, at, round)]),
-      ...rounds.flatMap((round, at) => [...this.#balanceProblems(description, at, round)]),
+      ...rounds.flatMap((round, at) => [...this.#balanceProblems(description, facts, at, round)]),
+      ...stoppingProblems(rounds, facts, history),
       ...endingProblems(description, rounds.at(-1)!, facts, requested),
       ...cleanupProblems(rounds, history),
       ...(await inboxProblems(run, { description, history, calls, withdrawn, sent: requested?.messages ?? [] })),
@@ -137,6 +141,7 @@ export class Audit {
 
   *#balanceProblems(
     { status, round: lastRound = 0 }: RunDescription,
+    { stop }: RunFacts,
     round: number,
     { work, withdrawn }: Round,
   ): Generator<string> {
@@ -144,7 +149,8 @@ export class Audit {
     for (const { request } of withdrawn.flatMap((each) => each.work))
       if (!sites.has(request.site) && this.#holdings.get(itemOf(request)))
         yield `a restart has forgotten the item of ${request.site}`
-    const isStopped = round === lastRound && status !== 'completed'
+    // A stopping run keeps the compensations of all its further rounds.
+    const isStopped = round >= (stop?.round ?? lastRound) && status !== 'completed'
     for (const step of work.filter(({ request }) => takesItem(request))) {
       const held = this.#holdings.get(itemOf(step.request)) ?? 0
       const isUndone = isStopped || step.scope.isUndone
@@ -165,8 +171,35 @@ function holdingsAfter({ request, outcome }: AskedWork): number[] {
 }
 
 function stopOf(history: readonly HistoryEvent[]): RunFacts['stop'] {
-  const event = history.find(({ type }) => type === 'cancelRequested' || type === 'timedOut')
-  return event && { reason: event.type === 'timedOut' ? 'timeout' : 'cancel', turns: turnsBefore(history, event) }
+  const event = stopEventOf(history)
+  if (event === undefined) return undefined
+  const reason = event.type === 'timedOut' ? 'timeout' : 'cancel'
+  const round = history.slice(0, history.indexOf(event)).filter(({ type }) => type === 'continued').length
+  return { reason, round, turns: turnsBefore(history, event) }
+}
+
+/**
+ * A stopping run goes on to its next round, and calls the function there. Only a function that has swallowed its
+ * `CancelledError` is refused that, with a warning: at once if it has cleaned up, and otherwise after one more round.
+ */
+function* stoppingProblems(
+  rounds: readonly Expected[],
+  { stop }: RunFacts,
+  history: readonly HistoryEvent[],
+): Generator<string> {
+  const isWarned = history.some(({ type, error }) => type === 'warned' && error?.includes(SWALLOWED))
+  const isCutOff = history.some((event) => event.type === 'terminated' || givesUpCleanup(event))
+  const final = rounds.findIndex(
+    ({ cancellation }, at) => cancellation === 'cleaned up' || rounds[at - 1]?.cancellation !== undefined,
+  )
+  if (final >= 0 && final < rounds.length - 1) yield `it has swallowed its cancellation, but round ${final + 1} follows`
+  if (isCutOff) return
+  const { ending, ordinals } = rounds.at(-1)!
+  const hasContinued = ending !== undefined && 'next' in ending
+  if (rounds.length > 1 && ordinals.length === 0) yield 'its last round has not called the function'
+  if (stop !== undefined && hasContinued && final < 0) yield `the ${stop.reason} has not reached the next round`
+  if (isWarned !== (hasContinued && final >= 0))
+    yield `the warning of a swallowed cancellation is ${isWarned ? 'wrong' : 'missing'}`
 }
 
 /** Whichever comes first decides: a return, a failure, a cancel or the timeout. */

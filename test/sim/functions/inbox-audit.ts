@@ -10,6 +10,7 @@ interface Arrival {
   readonly value: number
   /** How many turns the run had taken. */
   readonly turns: number
+  readonly isAfterStop: boolean
   /** From this turn on, it is no longer in the inbox. */
   readonly droppedAt: number
 }
@@ -26,12 +27,14 @@ interface Evidence {
 
 export async function inboxProblems(run: Run, evidence: Evidence): Promise<string[]> {
   const { history, sent } = evidence
+  const stop = stopEventOf(history)
   const arrivals = history
     .filter(({ type }) => type === 'signalQueued')
     .map((event) => ({
       name: event.step!,
       value: event.value as number,
       turns: turnsBefore(history, event),
+      isAfterStop: stop !== undefined && event.timestamp > stop.timestamp,
       droppedAt: droppedAt(event, evidence),
     }))
   return [
@@ -39,6 +42,10 @@ export async function inboxProblems(run: Run, evidence: Evidence): Promise<strin
     ...deliveryProblems(arrivals, evidence),
     ...(await answerProblems(run, arrivals, evidence)),
   ]
+}
+
+export function stopEventOf(history: readonly HistoryEvent[]): HistoryEvent | undefined {
+  return history.find(({ type }) => type === 'cancelRequested' || type === 'timedOut')
 }
 
 export function turnsBefore(history: readonly HistoryEvent[], event: HistoryEvent): number {
@@ -95,6 +102,7 @@ function* deliveryProblems(arrivals: readonly Arrival[], evidence: Evidence): Ge
     const due = inbox.find((arrival) => ordinal < arrival.droppedAt && isDue(arrival, wakeup))
     if (due?.value !== message || (due !== undefined && due.name !== target))
       yield `in turn ${ordinal}, ${target} got ${message ?? 'a timeout'}, but the next message was ${JSON.stringify(due)}`
+    if (wakeup.isAfterStop && due?.isAfterStop) yield `a cancelled handler got ${target} ${message}, which came later`
     inbox = inbox.filter(({ value }) => value !== message)
   }
   requeueUntil(Number.POSITIVE_INFINITY)

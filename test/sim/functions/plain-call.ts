@@ -13,8 +13,8 @@ import { UPDATE } from './programs.js'
 export interface RunFacts {
   readonly runId: string
   readonly result: unknown
-  /** What has stopped the run from outside, and how many turns it had taken by then. */
-  readonly stop: { readonly reason: 'cancel' | 'timeout'; readonly turns: number } | undefined
+  /** What has stopped the run from outside, in which round, and how many turns it had taken by then. */
+  readonly stop: { readonly reason: 'cancel' | 'timeout'; readonly round: number; readonly turns: number } | undefined
 }
 
 export interface Scope {
@@ -48,6 +48,8 @@ export interface Wakeup extends Listener {
   readonly message: number | undefined
   /** A handler has taken the signal as it was set. */
   readonly wasQueued: boolean
+  /** Its handler was set, or was last called, after the run had been stopped. */
+  readonly isAfterStop: boolean
   /** The waits and handlers that could have taken a message in this turn. */
   readonly listeners: readonly Listener[]
 }
@@ -69,6 +71,8 @@ export interface Expected {
   readonly events: string[]
   /** An ending is overruled if the run was stopped before it. */
   ending?: Ending & { readonly isOverruled: boolean }
+  /** The function has received the `CancelledError` of a stop, and then maybe asked for cleanup. */
+  cancellation?: 'received' | 'cleaned up'
 }
 
 interface OpenStep extends Listener {
@@ -186,6 +190,7 @@ export class PlainCall {
   askForWork(scope: Scope, target: string, request: Request): Promise<Receipt> {
     const { name, promise } = this.ask<Receipt>(scope, 'work', target)
     this.#compareArguments(name, request)
+    if (scope.isShielded && this.expected.cancellation !== undefined) this.expected.cancellation = 'cleaned up'
     this.expected.work.push({ name, request, scope, askedIn: this.turn.index, isRefused: this.#isCancelled(scope) })
     return promise
   }
@@ -251,6 +256,10 @@ export class PlainCall {
     ]
   }
 
+  get #hasBegunAfterStop(): boolean {
+    return this.#stop !== undefined && this.expected.ordinals[0]! >= this.#stop.turns
+  }
+
   #goesOn(): boolean {
     return this.expected.ending === undefined || this.#knowsOfStop || this.#cleanup().length > 0
   }
@@ -313,22 +322,36 @@ export class PlainCall {
     this.#checkCancellation(step, outcome)
     this.#countOutcome(step, outcome)
     this.#open.delete(name)
+    const isStop = cancelled !== undefined && cancelled.reason !== 'race' && step.kind !== 'handler'
+    if (isStop) this.expected.cancellation ??= 'received'
     if (cancelled !== undefined) step.reject(new CancelledError(name, cancelled))
     else if (error === undefined) step.resolve(structuredClone(value))
     else step.reject(rejectionOf(error))
   }
 
-  #noteWakeup({ target, since }: OpenStep, message: number | undefined, { wasQueued = false } = {}): void {
+  #noteWakeup(step: OpenStep, message: number | undefined, { wasQueued = false } = {}): void {
+    const { target, since, isRefused: isAfterStop } = step
     const kinds = this.expected.ending === undefined ? ['signal', 'handler'] : ['signal']
     const listeners = [...this.#open.values()].filter(
       ({ kind, scope, target }) =>
         kinds.includes(kind) && !this.#isCancelled(scope) && !(wasQueued && target === UPDATE),
     )
-    this.expected.wakeups.push({ ordinal: this.turn.ordinal, target, since, message, listeners, wasQueued })
+    this.expected.wakeups.push({
+      ordinal: this.turn.ordinal,
+      target,
+      since,
+      message,
+      listeners,
+      wasQueued,
+      isAfterStop,
+    })
   }
 
-  #checkCancellation({ scope, isRefused }: OpenStep, { step, cancelled }: StoredOutcome): void {
-    if (isRefused && cancelled === undefined) this.report(`${step} was not refused, although its scope was cancelled`)
+  #checkCancellation({ kind, scope, isRefused }: OpenStep, { step, cancelled }: StoredOutcome): void {
+    // If a round begins after the stop, its handlers get the earlier messages. The audit of the inbox checks their age.
+    const mayTakeMessage = kind === 'handler' && !scope.hasLost && this.#hasBegunAfterStop
+    if (isRefused && cancelled === undefined && !mayTakeMessage)
+      this.report(`${step} was not refused, although its scope was cancelled`)
     if (cancelled === undefined) return
     const { reason } = cancelled
     const isJustified = reason === 'race' ? scope.hasLost : reason === this.#stopReason && !scope.isShielded
