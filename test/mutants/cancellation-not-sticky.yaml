@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/reducers/advance-function.ts
     text: |-
-      && !step.spec.isNonCancellable)
+      && !outlastsStop(run, step))
     replacement: |-
-      && !step.spec.isNonCancellable && step.startedAt !== undefined)
+      && !outlastsStop(run, step) && step.startedAt !== undefined)
