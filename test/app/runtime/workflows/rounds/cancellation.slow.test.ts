@@ -17,7 +17,7 @@ class Importer {
   readonly watcher = workflow('watcher', { shards }, (ctx) => ctx.sleep('forever', '1d'))
   readonly undoer = workflow('undoer', { shards }, (ctx, what: string) => ctx.run(this.undo, what))
   readonly slowToStop = workflow('slow-to-stop', { shards, cleanupTimeout: '3h' }, async (ctx) => {
-    await ctx.sleep('forever', '1d').finally(() => ctx.nonCancellable(() => ctx.sleep('cleanup', '10m')))
+    await ctx.sleep('forever', '1d').finally(() => ctx.nonCancellable(() => ctx.sleep('cleanup', '1m')))
   })
 
   get modules(): object[] {
@@ -91,6 +91,10 @@ const ITERATIONS = {
     if (page === 0) void ctx.child(it.slowToStop, undefined)
     return it.guarded(ctx, () => it.importPage(ctx, page))
   },
+  "a catch block, before the same round's child has stopped": (ctx, page, it) => {
+    if (page === 2) void ctx.child(it.slowToStop, undefined)
+    return it.guarded(ctx, () => it.importPage(ctx, page))
+  },
   'a catch block, and then a compensation': (ctx, page, it) =>
     it.guarded(ctx, () => {
       const step = it.importPage(ctx, page)
@@ -146,7 +150,7 @@ async function outcomeOf(form: Form, iteration: Iteration, { options, run }: Sto
     const cleanups = importer.effects.filter((effect) => !effect.startsWith('undo'))
     // The run's stored events must lead to the same state.
     await scenario.hosts[0]!.restart()
-    await scenario.cluster.clock.sleep(hasSlowChild(iteration) ? '11m' : '5s')
+    await scenario.cluster.clock.sleep(hasSlowChild(iteration) ? '70s' : '5s')
     const { status } = await scenario.app.getRun('import', 'a').describe()
     outcome = { ...outcome, effectsAtOnce: cleanups, status }
   }
@@ -155,7 +159,7 @@ async function outcomeOf(form: Form, iteration: Iteration, { options, run }: Sto
 }
 
 function hasSlowChild(iteration: Iteration): boolean {
-  return iteration === ITERATIONS["a catch block, before an earlier round's child has stopped"]
+  return Object.entries(ITERATIONS).some(([title, each]) => each === iteration && title.endsWith('child has stopped'))
 }
 
 describe.each(Object.entries(STOPPERS))('%s during the last step of a round reaches, as in a loop,', (_, stopper) => {
