@@ -83,19 +83,27 @@ export const isIndexCatalog = withFields({
 /** A row has a value that Holdfast would not have written. */
 export class MalformedRowError extends HoldfastError {
   constructor(key: Entry['key']) {
-    // The writer has chosen the key. With a backtick, it could make the advice show a command of its own.
-    const json = formatKey(encodeKey(key)).replaceAll('`', '\\u0060')
-    const command = `holdfast delete ${quoteForShell(json)}`
     const advice = 'Find out who has written it, and then restart the app or deploy it again'
-    super('DATA_LOSS', `a row is malformed; delete it with \`${command}\`. ${advice}`)
+    super('DATA_LOSS', `a row is malformed; delete it with \`${deleteCommandOf(key)}\`. ${advice}`)
   }
 }
 
-/** A format number in the registry shows that an app is from before 0.7.0. */
+/**
+ * A format number in the registry shows that an app is from before 0.7.0. Any host can write such a row, which then
+ * prevents deploys and the deletion of its app. So the error names the row, as for a malformed one.
+ */
 export class UnsupportedAppError extends HoldfastError {
-  constructor(app: string, evidence: string) {
-    super('FAILED_PRECONDITION', describeUnsupportedData(`the app ${app} has ${evidence}`))
+  constructor(app: string, evidence: string, key: Entry['key']) {
+    const refusal = describeUnsupportedData(`the app ${app} has ${evidence}`)
+    const ifForged = `If no such version has ever run this app, the row is forged: delete it with \`${deleteCommandOf(key)}\``
+    super('FAILED_PRECONDITION', `${refusal}. ${ifForged}`)
   }
+}
+
+function deleteCommandOf(key: Entry['key']): string {
+  // The writer has chosen the key. With a backtick, it could make the advice show a command of its own.
+  const json = formatKey(encodeKey(key)).replaceAll('`', '\\u0060')
+  return `holdfast delete ${quoteForShell(json)}`
 }
 
 export function hasShape(value: unknown, shape: Validator): boolean {

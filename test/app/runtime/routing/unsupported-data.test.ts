@@ -5,6 +5,8 @@ import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { listOfIntactApps } from '../../../../src/app/runtime/base/row-shapes.js'
 import { readRegistry, registryChange } from '../../../../src/app/runtime/routing/registry.js'
+import { encodeKey } from '../../../../src/client/data/keys.js'
+import { formatKey } from '../../../../src/common/base/format-key.js'
 import { errorOf, type Fixture, List, scenario, take } from '../entities/fixtures.js'
 
 const nap = workflow('nap', { shards: 1 }, (ctx) => ctx.sleep('nap', '1d'))
@@ -42,6 +44,11 @@ describe.each([
     withOldRow(async ({ db }) => {
       const list = (app: string) => readRegistry(db, app).then(() => [app])
       expect(await listOfIntactApps(['test', 'other'], list)).toEqual(['other'])
+    }))
+
+  it('is refused with the command that deletes the row, because a host may have forged it', () =>
+    withOldRow(async ({ db }) => {
+      expect(await errorOf(readRegistry(db, 'test'))).toContain(`\`holdfast delete '${formatKey(encodeKey(key))}'\``)
     }))
 
   it('is refused by a caller', () =>
