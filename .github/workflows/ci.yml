@@ -53,7 +53,8 @@ jobs:
 
   integration:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    # This only catches a hang. The stages may take an hour, after the packages are installed and the checkout is built.
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with:
