@@ -92,7 +92,7 @@ describe.skipIf(executablePath === undefined)('the page of an app (needs chromiu
     ],
     ['a provider that is down', /^charge@1 ProviderError at troubled.ts:\d+[^|]*\|task\|[^|]+\|0\|0\|6 100%/m],
     ['a slow command', /^cart \/ reprice\|command\|[^|]+\|0\|0\|0\|(\d{3} ms|[\d.]+ s)$/m],
-    ['rejections, which are no failures', /^cart \/ redeem\|command\|[^|]+\|6\|0\|0\|/m],
+    ['rejections, which are not failures', /^cart \/ redeem\|command\|[^|]+\|6\|0\|0\|/m],
   ])('shows %s among the operations', async (_, row) => {
     await rowsOf('operations').toMatch(row)
   })

@@ -30,7 +30,7 @@ function wide(depth: number): Error {
 
 describe.each<[string, () => unknown, string]>([
   ['members', () => aggregate(new Error('a'), new Error('inner')), 'inner'],
-  ['members that are no errors', () => aggregate(null, 7, { status: 503 }), '503'],
+  ['members that are not errors', () => aggregate(null, 7, { status: 503 }), '503'],
   ['members of a cause', () => new TypeError('fetch failed', { cause: aggregate(new Error('inner')) }), 'inner'],
   ['the cause of a member', () => aggregate(new Error('a', { cause: 'inner' })), 'inner'],
   ['the code of a member', () => aggregate(Object.assign(new Error(''), { code: 'ECONNREFUSED' })), 'ECONNREFUSED'],

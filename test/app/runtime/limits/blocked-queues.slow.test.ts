@@ -93,7 +93,7 @@ describe('a long queue of a limit', () => {
       'the user may not inspect limits',
       { waiters: { down: LONG }, mayRead: async (key) => !`${key}`.includes('limiter') },
     ],
-  ])('is no problem if %s', async (_, scenario) => {
+  ])('is not a problem if %s', async (_, scenario) => {
     expect(await blockedQueuesOf(scenario)).toEqual([])
   })
 })
