@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/execution.ts
     text: |-
-      this.#stoppedSteps.some(({ isHandled }) => isHandled)
+      this.#stoppedSteps.some((step) => step.hasPassedOnRejection)
     replacement: |-
       this.#stoppedSteps.length > 0

@@ -64,6 +64,12 @@ export class StepPromise extends Promise<unknown> {
     return this.isAwaited || this.#reactions.length > 0
   }
 
+  /** Like `isHandled`, but a combinator that was already decided does not count, because it drops the rejection. */
+  get hasPassedOnRejection(): boolean {
+    const isOnlyInCombinators = !this.isAwaited && this.#reactions.every(({ rejected }) => isAnonymousBuiltIn(rejected))
+    return !isOnlyInCombinators || this.#reactions.length > this.#lostRaces
+  }
+
   /** Whether the step's result went unused: it was only passed to races, which other promises had already won. */
   get isIgnored(): boolean {
     const lost = this.#lostRaces

@@ -83,6 +83,11 @@ const ITERATIONS = {
     void ctx.sleep('background', '1h')
     return it.guarded(ctx, () => it.importPage(ctx, page).finally(() => it.cleanUp(ctx, `unlock ${page}`)))
   },
+  'a catch block around a finally block, after a timeout has lost a Promise.race': (ctx, page, it) =>
+    it.guarded(ctx, async () => {
+      await Promise.race([ctx.step('lock', () => {}), ctx.sleep('timeout', '1h')])
+      await it.importPage(ctx, page).finally(() => it.cleanUp(ctx, `unlock ${page}`))
+    }),
   'a catch block beside children that nothing awaits': (ctx, page, it) => {
     void ctx.child(it.watcher, undefined)
     return it.guarded(ctx, () => it.importPage(ctx, page))
