@@ -1,6 +1,13 @@
 /** A cancel or a timeout reaches the same code in a workflow that continues as new, as in the same code in a plain loop. */
 import { describe, expect, it } from 'vitest'
-import { type Run, task, type WorkflowContext, type WorkflowOptions, workflow } from '../../../../../src/app/index.js'
+import {
+  NonRetryableError,
+  type Run,
+  task,
+  type WorkflowContext,
+  type WorkflowOptions,
+  workflow,
+} from '../../../../../src/app/index.js'
 import { ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from '../fixtures.js'
 
 const shards = 1
@@ -275,6 +282,43 @@ describe('a cancel between two rounds', () => {
       },
       { cleanupTimeout: '100ms' },
     ))
+})
+
+describe("a cancel reaches the catch block while a lost race's compensation needs a repair,", () => {
+  it.each(['task', 'child'])('if that is a %s', (kind) => {
+    const importer = new Importer()
+    let isRepaired = false
+    const unbook = task('unbook', () => {
+      if (!isRepaired) throw new NonRetryableError('the hotel is closed')
+      importer.effects.push('unbook')
+    })
+    const unbooker = workflow('unbooker', { shards }, (ctx) => ctx.run(unbook))
+    const loser = async (ctx: Context) => {
+      await ctx
+        .step('book', () => {})
+        .compensate((undo) => (kind === 'task' ? undo.run(unbook) : undo.child(unbooker, undefined)))
+      await ctx.sleep('confirmation', '1d')
+    }
+    const iteration: Iteration = (ctx, _, it) =>
+      it.guarded(ctx, () =>
+        ctx.race(
+          () => loser(ctx),
+          () => ctx.sleep('patience', '1s'),
+        ),
+      )
+    return withHost([define('rounds', iteration, importer), unbook, unbooker], async ({ app, cluster }) => {
+      const run = await app.start('import', 0)
+      await cluster.clock.sleep('3s')
+      await run.cancel()
+      await cluster.clock.sleep('3s')
+      expect(importer.effects).toEqual(['release'])
+      isRepaired = true
+      await run.retry()
+      await cluster.clock.sleep('3s')
+      expect(importer.effects).toEqual(['release', 'unbook'])
+      expect((await run.describe()).status).toBe('cancelled')
+    })
+  })
 })
 
 it('runTimeout stops a run whose last round still waits for non-cancellable work', () =>
