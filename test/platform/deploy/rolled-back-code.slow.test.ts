@@ -17,7 +17,7 @@ import { SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
 
 const WAY_ON =
-  /1 open run of plan needs function plan@2, .* release 3 has: plan\/a\. .*fix with the same version number.*migration does not run again/
+  /1 open run of plan needs function plan@2, .* release 3 has: plan\/a\. .*fix with the same version number.*accept no signal or update/
 
 function planOf(version: number, cents: number, { isPatched = false } = {}) {
   return workflow('plan', { version, shards: 1 }, async (ctx) => {
