@@ -102,6 +102,17 @@ const mistakes: [string, Mistake, RegExp][] = [
     /without returning it/,
   ],
   [
+    'awaits a step in a finally block around continueAsNew',
+    async (ctx) => {
+      try {
+        return ctx.continueAsNew(1)
+      } finally {
+        await ctx.run(echo, 1)
+      }
+    },
+    /put that after any try statement whose finally block awaits a step/,
+  ],
+  [
     'abandons a wait for a signal',
     async (ctx) => {
       for (;;) await Promise.race([ctx.waitForSignal('message'), ctx.sleep('poll', 10)])
