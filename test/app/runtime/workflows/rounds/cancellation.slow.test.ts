@@ -103,10 +103,6 @@ const ITERATIONS = {
     if (page === 0) void ctx.child(it.slowToStop, undefined)
     return it.guarded(ctx, () => it.importPage(ctx, page))
   },
-  "a catch block, before the same round's child has stopped": (ctx, page, it) => {
-    if (page === 2) void ctx.child(it.slowToStop, undefined)
-    return it.guarded(ctx, () => it.importPage(ctx, page))
-  },
   'a catch block, and then a compensation': (ctx, page, it) =>
     it.guarded(ctx, () => {
       const step = it.importPage(ctx, page)
@@ -171,7 +167,7 @@ async function outcomeOf(form: Form, iteration: Iteration, { options, run }: Sto
 }
 
 function hasSlowChild(iteration: Iteration): boolean {
-  return Object.entries(ITERATIONS).some(([title, each]) => each === iteration && title.endsWith('child has stopped'))
+  return iteration === ITERATIONS["a catch block, before an earlier round's child has stopped"]
 }
 
 describe.each(Object.entries(STOPPERS))('%s during the last step of a round reaches, as in a loop,', (_, stopper) => {
@@ -332,6 +328,20 @@ it('runTimeout stops a run whose last round still waits for non-cancellable work
       expect((await run.describe()).endingAs).toBe('failed')
     },
     { runTimeout: '5s' },
+  ))
+
+it("a cancel reaches the code that awaits a round's own child, and then the next round", () =>
+  withImport(
+    (ctx, page, it) => {
+      if (page === 0) void ctx.child(it.slowToStop, undefined).catch(() => it.effects.push('child stopped'))
+      return it.guarded(ctx, () => it.importPage(ctx, page))
+    },
+    async ({ run, cluster, effects }) => {
+      await cluster.clock.sleep('1s')
+      await run.cancel()
+      await cluster.clock.sleep('70s')
+      expect(effects).toEqual(['page 0', 'child stopped', 'release'])
+    },
   ))
 
 it('a cancel reaches the catch block after a restart to the first turn', () => {
