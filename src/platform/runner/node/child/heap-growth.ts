@@ -11,7 +11,7 @@ const USABLE_MEMORY_RATIO = 0.8
 
 interface MemoryUse {
   readonly limitBytes: number
-  /** The objects in the heap, including garbage. */
+  /** The resident size of the heap. It includes garbage, and the gaps in its pages, which grow along with the objects. */
   readonly heapBytes: number
   /** The resident memory outside the heap. */
   readonly otherBytes: number
@@ -26,8 +26,8 @@ export function heapGrowthPercent({ limitBytes, heapBytes, otherBytes }: MemoryU
 
 /** Sets the growth that V8 will allow after its next full collection. Call it often, because the heap keeps changing. */
 export function adjustHeapGrowth(memoryMb: number): void {
-  const { used_heap_size: heapBytes, total_physical_size: residentHeapBytes } = getHeapStatistics()
-  const otherBytes = process.memoryUsage.rss() - residentHeapBytes
+  const heapBytes = getHeapStatistics().total_physical_size
+  const otherBytes = process.memoryUsage.rss() - heapBytes
   const percent = heapGrowthPercent({ limitBytes: memoryMb * 2 ** 20, heapBytes, otherBytes })
   setFlagsFromString(`--heap-growing-percent=${percent}`)
 }
