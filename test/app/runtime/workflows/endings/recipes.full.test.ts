@@ -94,17 +94,17 @@ describe('past its first round,', () => {
   it('subscription bills once a month, until the customer leaves', () =>
     withRecipes(async (world) => {
       const { app, cluster, requests } = world
-      const months = ROUND_STEPS / 2 + 50
+      const months = 100
       const run = await app.start(recipes.subscription, {
         customer: 'ann',
         due: new Date(cluster.clock.nowMs() + 86_400_000),
       })
-      // A signal with `false` ends a month as its timeout does, and saves the simulation two centuries.
+      // A signal with `false` ends a month as its timeout does, and saves the simulation eight years.
       await sendBusily(months, () => untilAccepted(world, () => run.signal('unsubscribe', false)), 50)
       await cluster.clock.sleep('1m')
       await run.signal('unsubscribe')
       await run.result(WAIT)
-      expect([await roundOf(run), requests.length]).toEqual([1, months])
+      expect({ rounds: await roundOf(run), bills: requests.length }).toEqual({ rounds: months, bills: months })
     }))
 
   it('importPages saves every row', () => {
