@@ -20,6 +20,7 @@ import {
   describeAttempt,
   dueText,
   durationText,
+  heldLimitsText,
   jsonOf,
   missingHostWarning,
   stepKindOf,
@@ -322,6 +323,7 @@ function formatRun({
   error,
   endingAs,
   waitingFor,
+  heldLimits,
   round,
   unreadSignals = [],
   discardedSignals,
@@ -337,7 +339,7 @@ function formatRun({
       step.question && `question ${jsonOf(step.question)}`,
       step.isUpdate && 'takes updates',
       'value' in step && formatValue(step.value),
-      step.waitingFor && `waiting for the limit ${step.waitingFor}`,
+      step.waitingFor && `waiting for the limit ${step.waitingFor}${heldLimitsText(step.heldLimits)}`,
       step.error,
       step.compensates && `compensates ${step.compensates}`,
       step.progress && `progress ${jsonOf(step.progress.value)}`,
@@ -359,7 +361,7 @@ function formatRun({
     value === undefined ? [] : `${name}: ${formatValue(value)}`,
   )
   if (parent) values.push(`parent: ${parent.type}/${parent.id}`)
-  if (waitingFor) values.push(`waiting for the limit ${waitingFor}`)
+  if (waitingFor) values.push(`waiting for the limit ${waitingFor}${heldLimitsText(heldLimits)}`)
   if (endingAs) values.push(`stopping, and will end as ${endingAs}`)
   if (round) values.push(`times continued as new: ${round}`)
   for (const [name, value] of Object.entries(published)) values.push(`published ${name}: ${formatValue(value)}`)

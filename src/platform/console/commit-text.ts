@@ -159,3 +159,9 @@ export function missingHostWarning(
     ? null
     : `No running host has the code of ${absent.map(taskLabel).join(', ')}.`
 }
+
+/** Completes a sentence that says which limit a step or a run is waiting for. It is empty if no permit is held meanwhile. */
+export function heldLimitsText(heldLimits: readonly string[] | undefined): string {
+  if (heldLimits === undefined) return ''
+  return `, and holding ${heldLimits.length === 1 ? 'a permit' : 'permits'} of ${heldLimits.join(', ')}`
+}

@@ -5,12 +5,22 @@
  * Only the front of the queue is in this state, and the other waiters are in rows.
  */
 import { encode } from '../entity/values/values.js'
+import { addNeeds, type Claim, forgetNeedsUpTo, initialNeeds, type WaiterNeeds } from './demand.js'
 import { HOLDERS_MAX, type LimitSettings } from './protocol.js'
-import { dequeue, emptyQueue, enqueue, leaveFlow, type OverflowPage, type Waiter, type WaitQueue } from './queue.js'
+import {
+  dequeue,
+  emptyQueue,
+  enqueue,
+  isEmpty,
+  leaveFlow,
+  type OverflowPage,
+  type Waiter,
+  type WaitQueue,
+} from './queue.js'
 
 /**
  * The limit on the size of the holders' names, which keeps the state within one row. It is reached before `HOLDERS_MAX`
- * only if run ids have hundreds of characters outside ASCII.
+ * only if run ids have hundreds of characters outside ASCII. The holders' claims add up to 70 KB.
  */
 const HOLDER_BYTES_MAX = 400 * 1024
 /** Starts are counted in this many intervals per period, so that the state's size does not depend on the rate. */
@@ -21,7 +31,7 @@ export interface LimiterState {
   /** When some code is last known to have had these settings. */
   declaredAt: number
   /** By the name of the permit. A holder whose work has not started yet reserves one start of the rate. */
-  readonly holders: Map<string, { readonly since: number; hasStarted: boolean }>
+  readonly holders: Map<string, { readonly since: number; hasStarted: boolean; claim?: Claim }>
   /** The encoded size of the holders' names. */
   holderBytes: number
   /**
@@ -30,6 +40,8 @@ export interface LimiterState {
    */
   starts: [atMs: number, count: number][]
   readonly queue: WaitQueue
+  /** Missing until a waiter has a `combination`, so that work with one limit pays nothing for it. */
+  needs?: WaiterNeeds
 }
 
 interface PermitEvent {
@@ -46,9 +58,12 @@ export const reducers = {
     state.settings = settings
     state.declaredAt = declaredAt
   },
-  granted(state: LimiterState, { at, name }: PermitEvent): void {
-    state.holders.set(name, { since: at, hasStarted: false })
+  granted(state: LimiterState, { at, name, claim }: PermitEvent & { claim?: Claim }): void {
+    state.holders.set(name, { since: at, hasStarted: false, ...(claim && { claim }) })
     state.holderBytes += encode(name).length
+  },
+  wanted(state: LimiterState, { name, claim }: { name: string; claim: Claim }): void {
+    state.holders.get(name)!.claim = claim
   },
   started(state: LimiterState, { at, name }: PermitEvent): void {
     state.holders.get(name)!.hasStarted = true
@@ -58,10 +73,14 @@ export const reducers = {
     state.holders.delete(name)
     state.holderBytes -= encode(name).length
   },
-  enqueued({ queue }: LimiterState, waiter: Waiter): void {
-    enqueue(queue, waiter)
+  enqueued(state: LimiterState, waiter: Waiter): void {
+    if (isEmpty(state.queue)) delete state.needs
+    if (waiter.combination !== undefined) state.needs ??= initialNeeds(state.queue)
+    if (state.needs !== undefined) addNeeds(state.needs, waiter)
+    enqueue(state.queue, waiter)
   },
-  dequeued({ queue }: LimiterState): void {
+  dequeued({ queue, needs }: LimiterState): void {
+    if (needs !== undefined) forgetNeedsUpTo(needs, queue.front[0]!.position)
     dequeue(queue)
   },
   withdrawn({ queue }: LimiterState, { name, position }: Omit<Waiter, 'since'>): void {

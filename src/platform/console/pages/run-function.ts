@@ -5,7 +5,7 @@ import { isFinished } from '../../../app/model/workflow/state/run.js'
 import { DISCARD_REASONS } from '../../../app/model/workflow/state/unread-signals.js'
 import { PAGE_STEPS, type StepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
 import { parseDivergence } from '../../../app/runtime/worker/functions/divergence.js'
-import { signalNameOf } from '../commit-text.js'
+import { heldLimitsText, signalNameOf } from '../commit-text.js'
 import { type Content, type Html, html } from '../html.js'
 import {
   count,
@@ -63,9 +63,10 @@ export function waitsNote(description: RunDescription): Content {
 }
 
 function waitOf(description: RunDescription, step: StepDescription): Html | null {
-  const { name, type, status, dueAt, waitingFor, children } = step
+  const { name, type, status, dueAt, waitingFor, heldLimits, children } = step
   if (type === 'function') return null
-  if (waitingFor !== undefined) return html`<b>${name}</b> is waiting for the limit <b>${waitingFor}</b>.`
+  if (waitingFor !== undefined)
+    return html`<b>${name}</b> is waiting for the limit <b>${waitingFor}</b>${heldLimitsText(heldLimits)}.`
   if (status === 'retrying' && dueAt !== undefined)
     return html`<b>${name}</b> has failed, and is retried at ${time(dueAt)}.`
   if (status === 'running' && children) return html`Waiting for child runs of <b>${children.workflow}</b>.`

@@ -2,7 +2,7 @@
 
 import type { ChildRuns, HistoryEvent, StepDescription, TaskFailure } from '../../../app/model/workflow/api/types.js'
 import { failureLines } from '../../../app/model/workflow/errors/failure.js'
-import { changesOf, describeAttempt, dueText, stepKindOf } from '../commit-text.js'
+import { changesOf, describeAttempt, dueText, heldLimitsText, stepKindOf } from '../commit-text.js'
 import { type Content, type Html, html } from '../html.js'
 import { badge, count, dim, duration, lines, link, PATHS, table, time, value, withoutChildIds } from '../layout.js'
 import { stepTimesOf } from '../step-times.js'
@@ -28,7 +28,7 @@ export function stepsTable(
     lines([
       value(step.value),
       step.progress && ['Progress: ', value(step.progress.value)],
-      step.waitingFor && `Waiting for the limit ${step.waitingFor}`,
+      step.waitingFor && `Waiting for the limit ${step.waitingFor}${heldLimitsText(step.heldLimits)}`,
       step.error && withoutChildIds(step.error),
       stackTrace(step.failure),
       step.dueAt !== undefined && [`${dueText(step)} `, time(step.dueAt)],

@@ -22,7 +22,7 @@ import { readDescription, readHistory, readWithRun } from '../../../app/runtime/
 import { readStepPage, type StepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
 import { valueToJson } from '../../../client/data/value-json.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
-import { missingHostWarning } from '../commit-text.js'
+import { heldLimitsText, missingHostWarning } from '../commit-text.js'
 import { toSvg } from '../drawing.js'
 import { action } from '../form-controls.js'
 import { type Content, type Html, html, raw } from '../html.js'
@@ -244,7 +244,7 @@ function pageOf(shown: ShownRun, parts: RunPageParts): Page {
 }
 
 function notesOf({ key, description, missingHost, holders }: ShownRun): Content {
-  const { steps, warnings, waitingFor, endingAs } = description
+  const { steps, warnings, waitingFor, heldLimits, endingAs } = description
   return [
     missingHost && note('bad', missingHost),
     divergenceNote(description),
@@ -253,19 +253,26 @@ function notesOf({ key, description, missingHost, holders }: ShownRun): Content 
       .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
     stuckDescendantNote(key.shard.app, description),
     warnings?.map((warning) => note('warn', `Warning: ${warning}.`)),
-    waitingFor && limitNote(key.shard.app, waitingFor, holders),
+    waitingFor && limitNote(key.shard.app, { limit: waitingFor, heldLimits }, holders),
     endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${endingAs}.`),
   ]
 }
 
-function limitNote(app: string, limit: string, holders: readonly LimitHolder[]): Content {
+function limitNote(
+  app: string,
+  { limit, heldLimits }: { limit: string; heldLimits: readonly string[] | undefined },
+  holders: readonly LimitHolder[],
+): Content {
   const held = holders.map(({ workflow, id, status = 'gone', failure }) => [
-    ' It is held by ',
+    ` ${heldLimits === undefined ? 'It' : limit} is held by `,
     link(PATHS.run, { app, type: workflow, id }, `${workflow}/${id}`),
     `, which is ${status}${failure === undefined || status === 'stuck' ? '' : `, and ${failure}`}.`,
   ])
   const cause = holders.length === 0 ? ` ${NO_HOLDER_ADVICE}` : held
-  return note('warn', [`The run has not begun, because it is waiting for the limit ${limit}.`, cause])
+  return note('warn', [
+    `The run has not begun, because it is waiting for the limit ${limit}${heldLimitsText(heldLimits)}.`,
+    cause,
+  ])
 }
 
 function factsOf({ key, params, description, parent }: ShownRun): Content {

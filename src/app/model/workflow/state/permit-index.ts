@@ -28,6 +28,8 @@ class PermitIndex {
   readonly #run: RunState
   readonly #bySerial = new Map<number, Permit>()
   readonly #byHolder = new Map<Holder, readonly Permit[]>()
+  /** The permits that have a `graceUntil`. */
+  readonly #inGrace = new Set<Permit>()
   /** The numbers of the changed steps. The set is shared with the run's `StepIndex`, which adds to it. */
   readonly #changed: Set<number>
 
@@ -55,9 +57,27 @@ class PermitIndex {
     const { permits = [] } = this.#run
     permits.splice(permits.indexOf(permit), 1)
     this.#bySerial.delete(permit.serial)
+    this.#inGrace.delete(permit)
     const others = this.of(permit.node).filter((each) => each !== permit)
     if (others.length === 0) this.#byHolder.delete(permit.node)
     else this.#byHolder.set(permit.node, others)
+  }
+
+  startGrace(permit: Permit, until: number): void {
+    permit.graceUntil = until
+    this.#inGrace.add(permit)
+  }
+
+  endGrace(permit: Permit): void {
+    if (this.#inGrace.delete(permit)) delete permit.graceUntil
+  }
+
+  /** Returns the permit whose grace period ends first. */
+  nextGraceToEnd(): Permit | undefined {
+    let first: Permit | undefined
+    for (const permit of this.#inGrace)
+      if (first === undefined || permit.graceUntil! < first.graceUntil!) first = permit
+    return first
   }
 
   /** Returns those who may have something to request or release. The run itself is always among them. */
@@ -75,6 +95,7 @@ class PermitIndex {
 
   #enter(permit: Permit): void {
     this.#bySerial.set(permit.serial, permit)
+    if (permit.graceUntil !== undefined) this.#inGrace.add(permit)
     this.#byHolder.set(permit.node, [...this.of(permit.node), permit])
     this.markChanged(permit.node)
   }

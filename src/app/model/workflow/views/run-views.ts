@@ -13,7 +13,7 @@ import { isPermitBookkeeping, type PermitBookkeeping } from '../reducers/permit-
 import { reducers } from '../reducers/reducers.js'
 import type { StuckReport } from '../state/child-protocol.js'
 import { WHOLE_RUN } from '../state/permit-index.js'
-import { awaitedLimitOf } from '../state/permit-state.js'
+import { awaitedLimitOf, limitsHeldWhileWaiting } from '../state/permit-state.js'
 import {
   allSteps,
   asFunctionRun,
@@ -114,6 +114,7 @@ export function describeRun(workflow: string, id: string, run: RunState): RunDes
       labels: run.labels,
       priority: run.priority,
       waitingFor: awaitedLimitOf(run, WHOLE_RUN),
+      heldLimits: limitsHeldWhileWaiting(run, WHOLE_RUN),
       round: run.function?.round,
       unreadSignals: shownUnreadSignals(run),
       discardedSignals: run.discarded,
@@ -178,6 +179,7 @@ function actionFieldsOf(run: RunState, step: ActionStep): Partial<StepDescriptio
     children: step.kind === 'children' && step.startedAt !== undefined ? childRunsOf(run, step) : undefined,
     compensates: spec.compensates === undefined ? undefined : undoneBy(run, step).name,
     waitingFor: awaitedLimitOf(run, step.number),
+    heldLimits: limitsHeldWhileWaiting(run, step.number),
     progress: progress && { value: progress.value, updatedAt: progress.at },
     error: cause === undefined ? problemOf(step) : describeCause(cause),
     failure: step.failure,

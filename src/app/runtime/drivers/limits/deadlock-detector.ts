@@ -109,7 +109,7 @@ export class DeadlockDetector {
 
 /**
  * Whether a run waits for a limit while it, or one of its ancestors, holds another. Only such a run needs watching: the
- * limits of a single step or run are acquired in a fixed order, and so cannot form a cycle by themselves.
+ * limits of a single step or run are kept only in a fixed order, and so cannot form a cycle by themselves.
  */
 function hasNestedWait(run: RunState): boolean {
   if (!run.permits?.length) return false

@@ -3,9 +3,10 @@
  * from a limit to the holders of its permits, and from each holder to the limits that it waits for.
  */
 import { shardNumber } from '../../../model/entity/rows.js'
-import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
+import { type Demand, LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
 import type { LimiterState } from '../../../model/limit/state.js'
 import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
+import { mustGiveBack } from '../../../model/workflow/state/give-way.js'
 import { awaitedLimitOf, awaitedLimitsOf, isNeeded, tagOf } from '../../../model/workflow/state/permit-state.js'
 import { allSteps, type RunState } from '../../../model/workflow/state/run.js'
 import { childrenOf } from '../../../model/workflow/state/status.js'
@@ -53,20 +54,22 @@ class Search {
     const { settings, holders } = limiter.state as LimiterState
     if (settings.concurrency === undefined || holders.size < settings.concurrency) return null
     const waits: Wait[] = []
-    for (const holder of holders.keys()) {
-      const found = await this.#holder(holder, [...path, id])
+    for (const [holder, { claim }] of holders) {
+      const found = await this.#holder(holder, claim?.demand, [...path, id])
       if (found === null) return null
       waits.push(...found)
     }
     return waits
   }
 
-  async #holder(permitName: string, path: readonly string[]): Promise<Wait[] | null> {
+  async #holder(permitName: string, demand: Demand | undefined, path: readonly string[]): Promise<Wait[] | null> {
     const { workflow, id, tag } = parsePermitName(permitName)
     const run = await this.#read(workflow, id)
     const permit = run?.permits?.find((each) => tagOf(run, each) === tag)
     // The limiter and the run disagree, so the grant or the release of this permit is on its way.
     if (permit?.grant === undefined || !isNeeded(run!, permit)) return null
+    // The holder is about to give way.
+    if (mustGiveBack(run!, permit, demand)) return null
     const name = `${workflow}/${id}`
     // A permit without a step (`node`) is held by the whole run.
     if (permit.node === undefined) return this.#run(name, run!, path)
