@@ -92,7 +92,8 @@ export interface TaskOptions {
   readonly heartbeatTimeout?: Duration
   /**
    * How many attempts of this task each host runs concurrently. This protects the host, and the total grows with the
-   * number of hosts. To protect another system, use `limit`.
+   * number of hosts. To protect another system, use `limit`. An attempt keeps the permits of its limits while it waits for
+   * its turn on a host, so if other work shares those limits, use a further `limit` instead of this option.
    * @defaultValue 100, or the number of cores if the task is isolated
    */
   readonly concurrencyPerHost?: number

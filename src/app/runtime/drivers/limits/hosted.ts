@@ -5,8 +5,9 @@ import { isEqualValue } from '../../../model/entity/values/equality.js'
 import { isLimit } from '../../../model/limit/limit.js'
 import { limiterDefinition } from '../../../model/limit/limiter.js'
 import { LIMITER, type LimitSettings, type LimitSpec } from '../../../model/limit/protocol.js'
+import type { SlotWarnings } from '../../../model/limit/slot-warnings.js'
 import { tasksIn } from '../../../model/workflow/api/task.js'
-import { workflowOf } from '../../../model/workflow/definitions/definition.js'
+import { type WorkflowDefinition, workflowOf } from '../../../model/workflow/definitions/definition.js'
 
 /**
  * Adds the built-in limiter type to the types of a host that has workflows. It is added even if no limit is found,
@@ -24,6 +25,14 @@ export function withLimiter(
   const hosted = settingsByName(limitsIn(modules))
   if (workflowsIn(modules).length === 0) return definitions
   return new Map(definitions).set(LIMITER.type, limiterDefinition(hosted, limits))
+}
+
+/** Tells `warnings` of the limits that these workflows have as a whole. */
+export function noteRunLimits(warnings: SlotWarnings, definitions: ReadonlyMap<string, EntityDefinition>): void {
+  for (const definition of definitions.values()) {
+    if (definition.category !== 'workflow') continue
+    warnings.noteUser({ id: definition.type, limits: (definition as WorkflowDefinition).runLimits })
+  }
 }
 
 /** Finds the limits that are exported, or that a task or workflow names in its options. */
