@@ -7,6 +7,7 @@ import type { Environment } from '../../cluster/environment.js'
 import { becomes } from '../upgrade-app/caller.js'
 import type { Failures } from './failures.js'
 import type { AppName, Project } from './project.js'
+import { WaitingWork } from './waiting-work.js'
 
 const ACCOUNTS = 8
 const THINK_MS = 1_000
@@ -42,13 +43,14 @@ export async function closeCaller({ app, db }: Caller): Promise<void> {
   await db.close()
 }
 
-/** A service that calls an app through the SDK. It deposits, watches an account, and places and ships orders. */
+/** A service that calls an app through the SDK. It deposits, watches an account, places and ships orders, and queues jobs. */
 export class Backend {
   /** The number of rounds that have succeeded. Each has one deposit. */
   rounds = 0
   /** The ids of all orders. */
   readonly orders: string[] = []
   readonly options: BackendOptions
+  readonly waitingWork = new WaitingWork()
   readonly #loops = new CallLoops()
   /** Oldest first. */
   readonly #ordersToShip: string[] = []
@@ -89,6 +91,7 @@ export class Backend {
     const balances = ['orders-placed', 'orders-delivered'].map((id) => app.entity('account', id).query('balance'))
     assert.deepEqual(await Promise.all(balances), [this.orders.length, this.orders.length])
     await becomes(() => readTotals(app), { backend: this.rounds, page: pageDeposits, orders: 2 * this.orders.length })
+    await this.waitingWork.finish(app)
     await this.#close()
   }
 
@@ -102,6 +105,7 @@ export class Backend {
     const account = this.#caller.app.entity('account', `backend-${this.rounds % ACCOUNTS}`)
     assert.equal(await account.deposit!(1), Math.floor(this.rounds / ACCOUNTS) + 1)
     if (this.rounds % ROUNDS_PER_ORDER === 0) await this.#placeOrder()
+    await this.waitingWork.addRound(this.#caller.app)
     if (this.#ordersToShip.length > OPEN_ORDERS) await this.#ship(this.#ordersToShip.shift()!)
     this.rounds++
   }

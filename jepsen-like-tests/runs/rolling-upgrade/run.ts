@@ -245,9 +245,8 @@ class RollingUpgrade {
     for (const { app, page, backend } of this.#users.splice(0)) {
       await page.finish()
       await backend.finish({ pageDeposits: page.deposits })
-      console.log(
-        `${app}: ${page.deposits} deposits of a page, ${backend.rounds} of a caller, ${backend.orders.length} runs`,
-      )
+      const runs = `${backend.orders.length} orders, ${backend.waitingWork.jobCount} jobs under limits`
+      console.log(`${app}: ${page.deposits} deposits of a page, ${backend.rounds} of a caller, ${runs}`)
     }
   }
 
