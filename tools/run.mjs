@@ -128,6 +128,10 @@ const tasks = {
         about: 'histories of versions, patches and rollbacks under open runs',
         program: 'test/sim/releases/run.js',
       },
+      limits: {
+        about: 'random limits, priorities and tenants, against an ideal scheduler',
+        program: 'test/sim/limits/run.js',
+      },
       serverless: {
         about: 'deploys, sleeping apps and scaling under faults of runners',
         program: 'test/sim/serverless/run.js',

@@ -20,6 +20,8 @@ interface Suite {
   readonly requiredEvents: readonly string[]
   /** The counts that are printed for each seed. */
   readonly printedCounts: readonly string[]
+  /** Returns what is wrong with the counts of all seeds together. */
+  readonly checkTotals?: (counts: ReadonlyMap<string, number>) => string[]
 }
 
 const usageOf = (
@@ -86,12 +88,13 @@ async function main(suite: Suite): Promise<number> {
   const missing = values.ci
     ? [...suite.limits, ...suite.requiredEvents].filter((name) => (hits.get(name) ?? counts.get(name) ?? 0) === 0)
     : []
-  for (const name of missing) console.log(`FAILED no seed hit ${name}`)
+  const problems = [...missing.map((name) => `no seed hit ${name}`), ...(suite.checkTotals?.(counts) ?? [])]
+  for (const problem of problems) console.log(`FAILED ${problem}`)
   const failed = outcomes.filter(({ violation }) => violation !== null).length
   console.log(
     `${seeds.length} seeds of ${suite.name}, ${failed} failed; ${Math.round((performance.now() - began) / 1000)} s`,
   )
-  return failed + missing.length > 0 ? 1 : 0
+  return failed + problems.length > 0 ? 1 : 0
 }
 
 function show(suite: Suite, { seed, hash, violation, virtualMs, counts, lastEvents }: EntityOutcome): void {

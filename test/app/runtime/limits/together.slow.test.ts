@@ -1,0 +1,222 @@
+/** Work that has not begun does not keep other work from a permit that it could use now. */
+import { describe, expect, it } from 'vitest'
+import { fn, graph, type Limit, limit, type StartOptions, task, workflow } from '../../../../src/app/index.js'
+import { keys } from '../../../../src/app/model/entity/rows.js'
+import { registryChange } from '../../../../src/app/runtime/routing/registry.js'
+import { APP_FORMAT, FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
+import { type Fixture, scenario, upTo } from '../entities/fixtures.js'
+import { Calls, limitsOf, type Work } from './fixtures.js'
+
+const SHARDS = { shards: 2 }
+const PROMPT_MS = 2_000
+
+/** Each of these defines a workflow `name` whose work has these limits. */
+const FORMS = {
+  fn: (name: string, limit: Limit[], calls: Calls) => [
+    fn(name, { limit, ...SHARDS }, (_, work: Work) => calls.record(work)),
+  ],
+  task(name: string, limit: Limit[], calls: Calls) {
+    const step = task(`${name}-step`, { limit }, (_, work: Work) => calls.record(work))
+    return [step, workflow(name, SHARDS, (ctx, work: Work) => ctx.run(step, work))]
+  },
+  'inline step': (name: string, limit: Limit[], calls: Calls) => [
+    workflow(name, SHARDS, (ctx, work: Work) => ctx.step('work', { limit }, () => calls.record(work))),
+  ],
+  'whole run'(name: string, limit: Limit[], calls: Calls) {
+    const step = task(`${name}-step`, (_, work: Work) => calls.record(work))
+    return [step, graph(name, { limit, ...SHARDS }, (w, work: Work) => w.run(step, work))]
+  },
+}
+type Form = keyof typeof FORMS
+
+interface Queue extends Fixture {
+  readonly calls: Calls
+  /** Starts `count` runs whose work takes `ms`. */
+  fill(type: string, work: { count: number; ms: number }, options?: (at: number) => StartOptions): Promise<unknown>
+  /** Starts one short run, and returns how long it has waited. That is infinity if it has not begun after `withinMs`. */
+  waitOf(type: string, options?: StartOptions, withinMs?: number): Promise<number>
+}
+
+/** Hosts a workflow for each entry of `limits`. */
+function withQueue(form: Form, limits: Record<string, Limit[]>, body: (queue: Queue) => Promise<void>): Promise<void> {
+  const calls = new Calls()
+  const modules = Object.entries(limits).flatMap(([name, own]): object[] => FORMS[form](name, own, calls))
+  return scenario({ modules }, (fixture) => {
+    const { app, cluster } = fixture
+    const { clock } = cluster
+    calls.cluster = cluster
+    let probes = 0
+    return body({
+      ...fixture,
+      calls,
+      fill: (type, { count, ms }, options) =>
+        Promise.all(upTo(count).map((at) => app.start(type, { label: type, ms }, options?.(at)))),
+      async waitOf(type, options, withinMs = 2 * PROMPT_MS) {
+        const label = `${type} probe ${probes++}`
+        const askedMs = clock.nowMs()
+        const callOf = () => calls.all.find((call) => call.label === label)
+        await app.start(type, { label, ms: 10 }, options)
+        while (callOf() === undefined && clock.nowMs() < askedMs + withinMs) await clock.sleep(100)
+        return (callOf()?.startMs ?? Number.POSITIVE_INFINITY) - askedMs
+      },
+    })
+  })
+}
+
+const provider = limit('provider', { rate: { count: 5, per: '1s' } })
+/** Sorts after `provider`, and so is acquired after it. */
+const renderer = limit('renderer', { concurrency: 2 })
+
+describe("a tenant's urgent job", () => {
+  it.each([
+    { form: 'task', name: 'per-tenant', backlog: 600 },
+    { form: 'task', name: 'tenant', backlog: 600 },
+    { form: 'fn', name: 'per-tenant', backlog: 150 },
+    { form: 'inline step', name: 'per-tenant', backlog: 150 },
+    { form: 'whole run', name: 'per-tenant', backlog: 150 },
+  ] as const)('overtakes its bulk jobs, each time: a $form under $name behind $backlog', ({ form, name, backlog }) => {
+    const perTenant = limit(name, { concurrency: 2, perKey: true })
+    return withQueue(form, { ask: [provider, perTenant] }, async ({ fill, waitOf, calls, cluster }) => {
+      await fill('ask', { count: backlog, ms: 100 }, (at) => ({ fairnessKey: `other-${at % 60}` }))
+      await fill('ask', { count: 4, ms: 100 }, () => ({ fairnessKey: 'acme', priority: 5 }))
+      await cluster.clock.sleep('1s')
+      // That is more often than work gives way to waiters of its own priority.
+      for (const _ of upTo(8)) {
+        expect(await waitOf('ask', { fairnessKey: 'acme', priority: 1 })).toBeLessThan(PROMPT_MS)
+        await cluster.clock.sleep('500ms')
+      }
+      expect(calls.startsPer(1_000)).toBe(5)
+    })
+  })
+})
+
+describe('a lookup that shares a rate with slow exports', () => {
+  it.each([
+    { form: 'fn', name: 'renderer', backlog: 30 },
+    { form: 'fn', name: 'exporter', backlog: 30 },
+    { form: 'task', name: 'renderer', backlog: 30 },
+    { form: 'inline step', name: 'renderer', backlog: 30 },
+    { form: 'whole run', name: 'renderer', backlog: 30 },
+    { form: 'fn', name: 'renderer', backlog: 400 },
+  ] as const)('does not wait for them: a $form under $name behind $backlog', ({ form, name, backlog }) => {
+    const limits = { export: [provider, limit(name, { concurrency: 2 })], lookup: [provider] }
+    return withQueue(form, limits, async ({ fill, waitOf, calls, cluster }) => {
+      await fill('export', { count: backlog, ms: 10_000 })
+      for (const _ of upTo(6)) {
+        await cluster.clock.sleep('4s')
+        expect(await waitOf('lookup')).toBeLessThan(PROMPT_MS)
+      }
+      expect({
+        exports: calls.peak('export'),
+        begun: calls.labels.filter((label) => label === 'export').length,
+      }).toEqual({
+        exports: 2,
+        begun: 6,
+      })
+    })
+  })
+
+  it('is noticed behind the exports of more tenants than the front of the queue holds', () =>
+    withQueue('fn', { export: [provider, renderer], lookup: [provider] }, async ({ fill, waitOf, cluster }) => {
+      await fill('export', { count: 200, ms: 60_000 }, (at) => ({ fairnessKey: `tenant-${at}` }))
+      await cluster.clock.sleep('2s')
+      expect(await waitOf('lookup', { priority: 5 })).toBeLessThan(PROMPT_MS)
+    }))
+
+  it('keeps its turn at the rate while the exports return to it one by one', () => {
+    const slow = limit('provider', { rate: { count: 1, per: '1s' } })
+    const one = limit('renderer', { concurrency: 1 })
+    const limits = { export: [slow, one], lookup: [slow], preview: [one] }
+    return withQueue('fn', limits, async ({ fill, waitOf, cluster }) => {
+      await fill('preview', { count: 1, ms: 5_000 })
+      await fill('export', { count: 40, ms: 10 })
+      // The least urgent lookup makes every export give way.
+      await waitOf('lookup', { priority: 5 })
+      await cluster.clock.sleep('7s')
+      expect(await waitOf('lookup', { fairnessKey: 'another' })).toBeLessThan(3_000)
+    })
+  })
+})
+
+describe('work that needs two limits', () => {
+  const [a, b] = [limit('a', { concurrency: 1 }), limit('b', { concurrency: 1 })]
+
+  it('does not starve while other work keeps both of them full', () =>
+    withQueue('fn', { both: [a, b], a: [a], b: [b] }, async ({ fill, waitOf }) => {
+      await fill('a', { count: 60, ms: 1_000 })
+      await fill('b', { count: 60, ms: 1_370 })
+      expect(await waitOf('both', {}, 20_000)).toBeLessThan(20_000)
+    }))
+
+  it('does not deadlock with its own kind, once all have given way as often as they do', () =>
+    withQueue('fn', { both: [a, b], a: [a], b: [b] }, async ({ fill, calls, cluster }) => {
+      await fill('a', { count: 20, ms: 1_000 })
+      await fill('b', { count: 20, ms: 1_370 })
+      await fill('both', { count: 20, ms: 100 })
+      await cluster.clock.sleep('1m')
+      expect(calls.all).toHaveLength(60)
+    }))
+
+  it.each(['task', 'whole run'] as const)('says what it waits for, and what it holds meanwhile: a %s', (form) =>
+    withQueue(form, { both: [a, b], a: [a], b: [b] }, async ({ app, cluster, fill, waitOf }) => {
+      await fill('b', { count: 1, ms: 60_000 })
+      const run = await app.start('both', { label: 'both', ms: 10 })
+      const waitNow = async () => {
+        await cluster.clock.sleep('1s')
+        const description = await run.describe()
+        const { waitingFor, heldLimits } = description.steps.find((step) => step.waitingFor) ?? description
+        return { waitingFor, heldLimits }
+      }
+      expect(await waitNow()).toEqual({ waitingFor: 'b', heldLimits: ['a'] })
+      await waitOf('a')
+      expect(await waitNow()).toEqual({ waitingFor: 'b', heldLimits: undefined })
+    }),
+  )
+
+  it.each(['cancel', 'terminate'] as const)('leaves no permit behind after it has given way and gets a %s', (stop) =>
+    withQueue('fn', { both: [a, b], a: [a], b: [b] }, async ({ app, cluster, fill, waitOf }) => {
+      await fill('b', { count: 1, ms: 5_000 })
+      const run = await app.start('both', { label: 'both', ms: 10 })
+      await cluster.clock.sleep('1s')
+      await waitOf('a')
+      await run[stop]()
+      await cluster.clock.sleep('10s')
+      expect(await limitsOf(cluster.db)).toEqual([])
+    }),
+  )
+})
+
+describe('in an app whose upgrade from 0.7.0 is not finalized', () => {
+  const limits = { export: [provider, renderer], lookup: [provider], preview: [renderer] }
+
+  async function setFormat({ cluster }: Fixture, format: number): Promise<void> {
+    await cluster.db.batch([{ put: keys.format('test'), value: format }, registryChange('test')], { codec: 'msgpack' })
+    await cluster.clock.sleep('5s')
+  }
+
+  it('nothing is stored that a limiter or a run of 0.7.0 would misread', () =>
+    withQueue('fn', limits, async (queue) => {
+      await setFormat(queue, FIRST_APP_FORMAT)
+      await queue.fill('export', { count: 12, ms: 10_000 })
+      await queue.waitOf('lookup', { priority: 1 })
+      let stored = ''
+      for await (const { value } of queue.cluster.db.scan({})) stored += JSON.stringify(value)
+      expect(stored).toContain('permitQueued')
+      expect(stored).not.toMatch(/combination|demand|claim|gaveWay|graceUntil|"needs"/)
+    }))
+
+  it('a backlog from before finalizing and one from after it do not deadlock', () =>
+    withQueue('fn', limits, async (queue) => {
+      const { fill, calls, cluster } = queue
+      await setFormat(queue, FIRST_APP_FORMAT)
+      await fill('preview', { count: 2, ms: 8_000 })
+      await fill('export', { count: 4, ms: 700 }, () => ({ priority: 5 }))
+      await setFormat(queue, APP_FORMAT)
+      await fill('export', { count: 20, ms: 700 })
+      await fill('lookup', { count: 20, ms: 10 })
+      await fill('export', { count: 20, ms: 700 }, () => ({ priority: 5 }))
+      await cluster.clock.sleep('40s')
+      expect({ calls: calls.all.length, perSecond: calls.startsPer(1_000) }).toEqual({ calls: 66, perSecond: 5 })
+      expect(await limitsOf(cluster.db)).toEqual([])
+    }))
+})

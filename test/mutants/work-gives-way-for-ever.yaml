@@ -1,0 +1,11 @@
+breaks: work keeps its permits after it has given way a few times
+standsFor: a job with two limits that starves
+killedBy:
+  test: test/app/runtime/limits/together
+  title: does not starve
+edits:
+  - file: src/app/model/workflow/state/give-way.ts
+    text: |-
+      const GIVE_WAY_MAX = 4
+    replacement: |-
+      const GIVE_WAY_MAX = 4_000
