@@ -22,6 +22,8 @@ const PASS_PAGE_ENTRIES = 32
 export interface BacklogHost {
   /** Whether the host has more attempts in memory than `pendingTasksMax`. */
   isFull(): boolean
+  /** Whether the task has been without a worker for `noWorkerMs`. */
+  hasNoWorker(task: string): boolean
   /** Sends attempts that were parked on their way to the host's queue. */
   enqueue(attempts: readonly TaskAttempt[]): void
 }
@@ -107,6 +109,10 @@ export class LaneBacklog {
     flow.window.add(attempt)
     flow.hasHadTurn = true
     return true
+  }
+
+  parked(): TaskAttempt[] {
+    return [...this.#flows.values()].flatMap(({ parked }) => [...parked])
   }
 
   isParked(attempt: TaskAttempt): boolean {

@@ -1,6 +1,6 @@
 /** Reads a shard's index of the runs that have tasks to execute. */
 
-import { compareIds, keys, parseReadyKey, type ReadyEntry } from '../../../model/entity/rows.js'
+import { compareIds, keys, parseReadyKey, type ReadyEntry, type RowKey } from '../../../model/entity/rows.js'
 import type { Lane } from '../../../model/entity/shard/listing.js'
 import type { Shard } from '../../owner/shard.js'
 
@@ -49,6 +49,24 @@ export async function readReadyIndex(shard: Shard, lane: Lane, range: ReadyRange
   return { entries: [...rows, ...buffered.filter(isOnPage)].sort(comparePositions), next }
 }
 
+/**
+ * Returns the entries that precede `before`, from the last one on, or those at the end of the lane if it is null. Pass
+ * `next` as the next `before`. The first page also has all entries that are still in the shard's record.
+ */
+export async function readReadyIndexBackward(
+  shard: Shard,
+  lane: Lane,
+  { before, limit }: { before: ReadyPosition | null; limit: number },
+): Promise<ReadyPage> {
+  const { task, priority } = lane
+  const buffered = before === null ? bufferedEntriesOf(shard, lane) : []
+  await shard.commits.flushed()
+  const start = keys.index(shard.key, 'ready', task, priority)
+  const end = before === null ? endOfLane(shard, lane) : keyOfPosition(shard, lane, before)
+  const rows = await shard.fetch(() => scanRows(shard, { start, end, limit, reverse: true }))
+  return { entries: [...buffered, ...rows], next: rows[limit - 1] ?? null }
+}
+
 function bufferedEntriesOf(shard: Shard, lane: Lane): ReadyPosition[] {
   const positions: ReadyPosition[] = []
   for (const entry of shard.fence.summary.stored.bufferedEntries ?? []) {
@@ -59,14 +77,27 @@ function bufferedEntriesOf(shard: Shard, lane: Lane): ReadyPosition[] {
   return positions
 }
 
-async function readRows(shard: Shard, lane: Lane, { from, isOneKey, limit }: ReadyRange): Promise<ReadyPosition[]> {
-  const { task, priority } = lane
-  const start = keys.index(shard.key, 'ready', task, priority, from.fairnessKey, from.readyAt, from.id)
+function readRows(shard: Shard, lane: Lane, { from, isOneKey, limit }: ReadyRange): Promise<ReadyPosition[]> {
+  const start = keyOfPosition(shard, lane, from)
   const end = isOneKey
-    ? keys.index(shard.key, 'ready', task, priority, textAfter(from.fairnessKey))
-    : keys.index(shard.key, 'ready', task, priority + 1)
+    ? keys.index(shard.key, 'ready', lane.task, lane.priority, textAfter(from.fairnessKey))
+    : endOfLane(shard, lane)
+  return scanRows(shard, { start, end, limit })
+}
+
+function keyOfPosition(shard: Shard, { task, priority }: Lane, { fairnessKey, readyAt, id }: ReadyPosition): RowKey {
+  return keys.index(shard.key, 'ready', task, priority, fairnessKey, readyAt, id)
+}
+
+function endOfLane(shard: Shard, { task, priority }: Lane): RowKey {
+  return keys.index(shard.key, 'ready', task, priority + 1)
+}
+
+async function scanRows(
+  shard: Shard,
+  range: { start: RowKey; end: RowKey; limit: number; reverse?: boolean },
+): Promise<ReadyPosition[]> {
   const rows: ReadyPosition[] = []
-  for await (const { key } of shard.host.ports.db.scan({ start, end, limit, keysOnly: true }))
-    rows.push(parseReadyKey(key))
+  for await (const { key } of shard.host.ports.db.scan({ ...range, keysOnly: true })) rows.push(parseReadyKey(key))
   return rows
 }
