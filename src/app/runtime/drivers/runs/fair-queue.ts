@@ -43,6 +43,11 @@ export class PriorityQueue<T extends { readonly priority: Priority; readonly fai
   size = 0
   readonly #levels = PRIORITIES.map(() => new FairQueue<T>())
 
+  /** The priority of the item that `shift` would return. */
+  get nextPriority(): Priority | undefined {
+    return PRIORITIES[this.#levels.findIndex(({ size }) => size > 0)]
+  }
+
   push(item: T): void {
     // Priority 1 is served first.
     this.#levels[item.priority - 1]!.push(item.fairnessKey, item)

@@ -26,6 +26,8 @@ export interface BacklogHost {
   hasNoWorker(task: string): boolean
   /** Sends attempts that were parked on their way to the host's queue. */
   enqueue(attempts: readonly TaskAttempt[]): void
+  /** Tells the host's queue that a lagging lane has made progress, and whether it has more attempts. */
+  onProgress(lane: Lane, state: { hasMore: boolean }): void
 }
 
 /** The waiting attempts of one fairness key. */
@@ -72,6 +74,8 @@ export class LaneBacklog {
   #needsPass = false
   #isReadingKeys = false
   #isCrowded = false
+  /** Whether the lane has had attempts outside the host's queue since it was last empty. */
+  #isLagging = false
 
   constructor(shard: Shard, lane: Lane, host: BacklogHost) {
     this.#shard = shard
@@ -92,10 +96,10 @@ export class LaneBacklog {
     return { parked, hasForgotten }
   }
 
-  /** Makes the lane look for forgotten attempts of any key. */
-  requestPass(): void {
-    this.#needsPass = true
-    this.#maybeReadKeys()
+  /** Makes a new owner's lane look for the attempts in the store. */
+  start(): void {
+    this.#requestPass()
+    this.#beginLagging()
   }
 
   /** Returns true if the attempt may go to the host's queue now. Otherwise parks it. */
@@ -104,6 +108,7 @@ export class LaneBacklog {
     const isBehindOthers = flow.parked.size > 0 || flow.forgottenFrom !== null || flow.isLoading
     if (!flow.hasWindow || isBehindOthers || !this.#hasRoomIn(flow)) {
       flow.parked.add(attempt)
+      this.#beginLagging()
       return false
     }
     flow.window.add(attempt)
@@ -123,16 +128,37 @@ export class LaneBacklog {
   remove(attempt: TaskAttempt): void {
     const flow = this.#flows.get(attempt.fairnessKey)
     if (flow === undefined) return
-    const wasWaiting = flow.window.delete(attempt) || flow.parked.delete(attempt)
-    if (wasWaiting) this.#advance(flow)
+    const wasInWindow = flow.window.delete(attempt)
+    const wasParked = flow.parked.delete(attempt)
+    if (wasInWindow || wasParked) this.#advance(flow)
+    if (wasInWindow) this.#reportProgress()
   }
 
   /** Drops a parked attempt, whose run has its entry in the index at `position`. */
   forget(attempt: TaskAttempt, position: ReadyPosition): void {
     const flow = this.#flows.get(attempt.fairnessKey)
     if (flow?.hasWindow) rewind(flow, position)
-    else this.requestPass()
+    else this.#requestPass()
     this.remove(attempt)
+  }
+
+  /** Makes the lane look for forgotten attempts of any key. */
+  #requestPass(): void {
+    this.#needsPass = true
+    this.#maybeReadKeys()
+  }
+
+  /** Further arrivals are not progress, or they would keep other lanes waiting for one that has stalled. */
+  #beginLagging(): void {
+    if (this.#isLagging) return
+    this.#isLagging = true
+    this.#reportProgress()
+  }
+
+  #reportProgress(): void {
+    if (!this.#isLagging) return
+    this.#isLagging = this.#flows.size > 0 || this.#hasUnknownKeys
+    this.#host.onProgress(this.#lane, { hasMore: this.#isLagging })
   }
 
   get #hasUnknownKeys(): boolean {
@@ -238,6 +264,7 @@ export class LaneBacklog {
     rewind(flow, forgotten[count] ?? next)
     flow.isLoading = false
     this.#advance(flow)
+    this.#reportProgress()
   }
 
   /** A crowded lane waits until half of its windows are free, so that one read finds many keys. */
@@ -265,6 +292,7 @@ export class LaneBacklog {
     }
     this.#isReadingKeys = false
     if (!this.#hasUnknownKeys) this.#openAllWindows()
+    this.#reportProgress()
   }
 
   /** Gives each key of a page a window. Returns false if the windows have run out first. */
