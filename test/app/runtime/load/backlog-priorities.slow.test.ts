@@ -41,25 +41,38 @@ const ofFunctions: Shape = (work) => {
   return { owner: ownerOf(job), worker: workerOf(job) }
 }
 
-describe('no task of priority 5 overtakes a backlog of priority 1', () => {
-  it.each([
-    { when: 'after a takeover', shape: ofTasks, runs: 600, pendingTasksMax: 4_800, isTakenOver: true },
-    { when: 'of functions, after a takeover', shape: ofFunctions, runs: 150, pendingTasksMax: 320, isTakenOver: true },
-    { when: 'that its first owner has forgotten', shape: ofTasks, runs: 150, pendingTasksMax: 32, isTakenOver: false },
-  ])('$when', ({ shape, runs, pendingTasksMax, isTakenOver }) => {
-    const begun: Priority[] = []
-    const { owner, worker } = shape((priority) => void begun.push(priority))
-    const run = async (scenario: Scenario) => {
-      await startMany(scenario, runs, 5)
-      await startMany(scenario, runs, 1)
-      await scenario.cluster.clock.sleep('5s')
-      if (isTakenOver) await scenario.hosts[0]!.restart({ modules: [owner, worker] })
-      else await scenario.addHost([worker])
-      await untilLength(scenario, begun, 2 * runs)
-      expect(countOvertakers(begun)).toBe(0)
-    }
-    return withHost([owner], run, { ...PRODUCTION, limits: { pendingTasksMax } })
-  })
+interface Backlogs {
+  readonly shape: Shape
+  /** The number of runs of each priority. */
+  readonly runs: number
+  readonly pendingTasksMax: number
+  readonly isTakenOver: boolean
+}
+
+function expectNoOvertakers({ shape, runs, pendingTasksMax, isTakenOver }: Backlogs): Promise<void> {
+  const begun: Priority[] = []
+  const { owner, worker } = shape((priority) => void begun.push(priority))
+  const run = async (scenario: Scenario) => {
+    await startMany(scenario, runs, 5)
+    await startMany(scenario, runs, 1)
+    await scenario.cluster.clock.sleep('5s')
+    if (isTakenOver) await scenario.hosts[0]!.restart({ modules: [owner, worker] })
+    else await scenario.addHost([worker])
+    await untilLength(scenario, begun, 2 * runs)
+    expect(countOvertakers(begun)).toBe(0)
+  }
+  return withHost([owner], run, { ...PRODUCTION, limits: { pendingTasksMax } })
+}
+
+describe('priority 5 does not overtake', () => {
+  it('the urgent tasks that a new owner finds', () =>
+    expectNoOvertakers({ shape: ofTasks, runs: 600, pendingTasksMax: 4_800, isTakenOver: true }))
+
+  it('the urgent functions that a new owner finds', () =>
+    expectNoOvertakers({ shape: ofFunctions, runs: 150, pendingTasksMax: 320, isTakenOver: true }))
+
+  it('the urgent tasks that their first owner has forgotten', () =>
+    expectNoOvertakers({ shape: ofTasks, runs: 150, pendingTasksMax: 32, isTakenOver: false }))
 })
 
 it('after a takeover, the slots that the urgent tasks leave free are filled at once', () => {
