@@ -1,13 +1,15 @@
 // Shows that waiting work costs disk and not memory. One default host gets a backlog while its provider is down, is
 // killed, is replaced by a deploy, and works the backlog off. Visitors keep arriving throughout.
+// With --due-seconds, it measures the drain of a backlog that falls due instead.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import type { App } from '../../src/app/index.js'
-import { type HostProbe, permit, queued, receiptOf, sleeping, slow } from '../lib/apps/backlog.js'
+import { type HostProbe, permit, queued, RUNS_MAX, receiptOf, sleeping, slow } from '../lib/apps/backlog.js'
 import { type Deployment, deployApp } from '../lib/overload/deployment.js'
+import { FallingDue } from '../lib/overload/falling-due.js'
 import { openPages, type Visit, Visitors } from '../lib/overload/visitors.js'
 import { printTable } from '../lib/report.js'
 
@@ -230,15 +232,24 @@ await runCommand(
     about:
       "Plots a host's memory against its backlog, through a crash, a deploy and the drain. Needs Linux and two cores.",
     settings: {
-      runs: { value: 100_000, min: 100, max: 2_000_000, about: 'number of runs, of all kinds together' },
+      runs: { value: 100_000, min: 100, max: RUNS_MAX, about: 'number of runs, of all kinds together' },
       only: { value: Object.keys(KINDS).join(), about: 'the ways in which the runs wait' },
       'input-bytes': { value: 1_000, min: 0, max: 100_000, about: 'size of each input' },
       pages: { value: 0, min: 0, max: 10_000, about: 'number of pages that stay open, with two watches each' },
       'drain-seconds': { value: 0, min: 0, max: 3_600, about: 'stop the drain after this long; 0 drains everything' },
+      'due-seconds': {
+        value: 0,
+        min: 0,
+        max: 3_600,
+        about: 'instead, start sleeping runs for this long, let all fall due then, and print the curve of the drain',
+      },
     },
-    secondsMax: ({ runs }) => 600 + runs / 25,
+    secondsMax: ({ runs, 'due-seconds': dueSeconds }) => 600 + (dueSeconds > 0 ? 20 * dueSeconds : runs / 25),
   },
-  async ({ runs, only, pages, 'input-bytes': inputBytes, 'drain-seconds': drainSeconds }, scope) => {
+  async (
+    { runs, only, pages, 'input-bytes': inputBytes, 'drain-seconds': drainSeconds, 'due-seconds': dueSeconds },
+    scope,
+  ) => {
     const kinds = only.split(',') as Kind[]
     if (!kinds.every((kind) => kind in KINDS))
       throw new UsageError(`--only: expected some of ${Object.keys(KINDS).join()}`)
@@ -251,7 +262,10 @@ await runCommand(
     scope.defer('a folder', () => rmSync(folder, { recursive: true }))
     const recoveryFile = join(folder, 'recovered')
     const text = 'x'.repeat(inputBytes)
-    const scenario = new Scenario(deployment, visitors, { runs, kinds, text, recoveryFile, drainMs })
+    const scenario =
+      dueSeconds > 0
+        ? new FallingDue(deployment, { startsMs: 1_000 * dueSeconds, text })
+        : new Scenario(deployment, visitors, { runs, kinds, text, recoveryFile, drainMs })
     printVisits(await Promise.all(await visitors.offer(VISITS_PER_SECOND, scenario.run())))
     await visitors.verify(deployment.app)
     return scenario.violations

@@ -14,6 +14,8 @@ export interface Order {
   readonly text: string
   /** When the run wakes, if it is one that sleeps. */
   readonly dueMs: number
+  /** Makes a run that sleeps keep its function's slot until it is due. */
+  readonly keepsSlot?: boolean
   /** Every call to the provider hangs until this file exists. */
   readonly recoveryFile: string
 }
@@ -28,6 +30,9 @@ export interface HostProbe {
   readonly runLoads: number
 }
 
+export const RUNS_MAX = 2_000_000
+/** How many functions of `sleeping` the host runs at once. It is the default. */
+export const SLOTS = 1_000
 const RESIDENT_SAMPLE_MS = 50
 const RECOVERY_POLL_MS = 200
 const timeout = '6h'
@@ -49,9 +54,21 @@ async function send(order: Order): Promise<string> {
   return receiptOf(order)
 }
 
+/** Has a bit for each number of a run, so that a replay does not count its run again. */
+const begunBits = new Uint8Array(RUNS_MAX / 8)
+
+function countAsBegun({ number }: Order): void {
+  const bit = 1 << (number % 8)
+  const at = Math.floor(number / 8)
+  if ((begunBits[at]! & bit) === 0) counters.begun++
+  begunBits[at]! |= bit
+}
+
 export const providerLimit = limit('provider', { concurrency: 100 })
 
-export const sleeping = workflow('sleeping', async (ctx, order: Order) => {
+export const sleeping = workflow('sleeping', { concurrencyPerHost: SLOTS }, async (ctx, order: Order) => {
+  countAsBegun(order)
+  if (order.keepsSlot) await ctx.step('keep', { timeout }, () => sleep(Math.max(0, order.dueMs - Date.now())))
   await ctx.sleep('wait', new Date(order.dueMs))
   return receiptOf(order)
 })
@@ -64,7 +81,7 @@ export const slow = workflow('slow', (ctx, order: Order) => ctx.step('send', { t
 
 export const queued = fn('queued', { timeout }, (_, order: Order) => send(order))
 
-const counters = { runLoads: 0, residentBytes: 0 }
+const counters = { runLoads: 0, begun: 0, residentBytes: 0 }
 
 /** The host runs its own copy of the library, not the one in this app's bundle. */
 async function instrumentHost(main: string): Promise<void> {
@@ -95,13 +112,18 @@ function probe(): HostProbe {
   return { pid: process.pid, liveBytes: heapUsed + arrayBuffers, residentBytes, runLoads }
 }
 
+function answer(url: string): HostProbe | number {
+  if (url.endsWith('/probe')) return probe()
+  return url.endsWith('/begun') ? counters.begun : counters.runLoads
+}
+
 const [, main = ''] = process.argv
 if (main.endsWith('child/main.js')) await instrumentHost(main)
 
 export default defineApp({
   authenticate: (request) => request.headers.get('authorization'),
   expose: [expose(Account, { commands: ['visit'], views: ['calls'], authorize: 'everybody' })],
-  fetch: (request) => Response.json(request.url.endsWith('/probe') ? probe() : counters.runLoads),
+  fetch: (request) => Response.json(answer(request.url)),
   // All visitors share one address. The limits of each caller stay on.
   clientLimits: { perAddress: false },
   maxHosts: 1,

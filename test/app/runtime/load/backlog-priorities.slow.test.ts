@@ -1,6 +1,6 @@
 // Priorities hold although a host reads a backlog from the store a few runs at a time.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { graph, task, workflow } from '../../../../src/app/index.js'
+import { graph, type RunOptions, task, workflow } from '../../../../src/app/index.js'
 import { Shard } from '../../../../src/app/runtime/owner/shard.js'
 import { upTo } from '../entities/fixtures.js'
 import { ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from '../workflows/fixtures.js'
@@ -110,4 +110,51 @@ it('tasks wait only a second for an urgent backlog that cannot be read', () => {
     expect(begun).toEqual(upTo(20).map(() => 5))
   }
   return withHost([owner], run, PRODUCTION)
+})
+
+describe.each([
+  ['in memory', 4_800],
+  ['in the store', 16],
+])('a run that falls due, while runs that have not begun wait %s,', (_, pendingTasksMax) => {
+  const LATER_RUNS = 60
+
+  /** Returns how many of the later runs were still to begin when the run fell due, and when it went on. */
+  async function countUnbegun(options: { due?: RunOptions; later?: RunOptions }) {
+    const unbegun = { now: LATER_RUNS, whenDue: 0, whenWoken: 0 }
+    let sleep: (ms: number) => Promise<void>
+    const remind = workflow('remind', { shards: 1, concurrencyPerHost: 1 }, async (ctx, dueMs: number | null) => {
+      if (dueMs !== null) await ctx.sleep('wait', new Date(dueMs))
+      await ctx.step('send', async () => {
+        if (dueMs === null) unbegun.now--
+        else unbegun.whenWoken = unbegun.now
+        await sleep(500)
+      })
+    })
+    const run = async ({ app, cluster }: Scenario) => {
+      sleep = (ms) => new Promise((resolve) => cluster.clock.setTimer(ms, resolve))
+      const dueMs = app.nowMs() + 10_000
+      const due = await app.start(remind, dueMs, options.due)
+      await cluster.clock.sleep('1s')
+      for (const _ of upTo(LATER_RUNS)) await app.start(remind, null, options.later)
+      await cluster.clock.sleep(dueMs - app.nowMs())
+      unbegun.whenDue = unbegun.now
+      await due.result({ timeout: '1m' })
+    }
+    await withHost([remind], run, { ...PRODUCTION, limits: { pendingTasksMax } })
+    expect(unbegun.whenDue).toBeGreaterThan(LATER_RUNS / 2)
+    return unbegun
+  }
+
+  it('goes behind them', async () => {
+    expect(await countUnbegun({})).toMatchObject({ whenWoken: 0 })
+  })
+
+  it.each<[string, Parameters<typeof countUnbegun>[0]]>([
+    ['it has a more urgent priority', { due: { priority: 2 } }],
+    ['they have a less urgent priority', { later: { priority: 4 } }],
+    ['they have another fairness key', { later: { fairnessKey: 'import' } }],
+  ])('waits for at most two of them if %s', async (_, options) => {
+    const { whenDue, whenWoken } = await countUnbegun(options)
+    expect(whenDue - whenWoken).toBeLessThanOrEqual(2)
+  })
 })
