@@ -1,7 +1,8 @@
 import { type App, type Entity, type EntityModel, entity, RejectedError } from '../../../../src/app/index.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
-import { shardNumber, suspensionRows } from '../../../../src/app/model/entity/rows.js'
+import { keys, shardNumber, suspensionRows } from '../../../../src/app/model/entity/rows.js'
 import { decode } from '../../../../src/app/model/entity/values/values.js'
+import { registryChange } from '../../../../src/app/runtime/routing/registry.js'
 import type { HoldfastError } from '../../../../src/client/index.js'
 import {
   type SimulatedAppOptions,
@@ -96,6 +97,12 @@ export async function suspend({ db }: SimulatedCluster, definition: Entity, id: 
     { reason: 'an endless loop' },
   )
   await db.batch(rows.map(({ key, value }) => ({ put: key, value: decode(value!) })))
+}
+
+/** Stores the format of the app `test`, and waits until its processes know it. */
+export async function setAppFormat({ db, clock }: SimulatedCluster, format: number): Promise<void> {
+  await db.batch([{ put: keys.format('test'), value: format }, registryChange('test')], { codec: 'msgpack' })
+  await clock.sleep('5s')
 }
 
 /** Resolves with `CODE: message` for a call that is expected to fail. */

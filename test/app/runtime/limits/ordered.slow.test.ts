@@ -3,10 +3,11 @@ import { consumer, entity, graph, limit, type Priority, schedule, task, workflow
 import { keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import { LIMITER } from '../../../../src/app/model/limit/protocol.js'
 import { readLimitHolders } from '../../../../src/app/runtime/storage/inspect/limit-holders.js'
+import { FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
 import { pauseApp, resumeApp } from '../../../../src/platform/deploy/pause.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { sampleSeeds } from '../../../support/cases.js'
-import { errorOf, suspend } from '../entities/fixtures.js'
+import { errorOf, setAppFormat, suspend } from '../entities/fixtures.js'
 import { limitsOf } from './fixtures.js'
 import { all, type Item, inOrder, OrderedApp, range, type Start } from './ordered-fixtures.js'
 
@@ -554,12 +555,14 @@ describe('a deploy that makes a limit ordered', () => {
     return t.run(body, { hosts: [[before]] })
   })
 
-  it('breaks a deadlock with a run that acquires its limits the other way round', () => {
+  // A run of the later format gives way instead.
+  it('breaks a deadlock with a run of 0.7.0 that acquires its limits the other way round', () => {
     const account = limit('account', { concurrency: 1, perKey: true }).key('a')
     const t = new OrderedApp({ limit: [account, inOrder.key('k')] })
     const before = t.workflow('deliver', { limit: [account, unordered.key('k')] })
     const blocker = t.workflow('blocker', { limit: account })
     const body = async () => {
+      await setAppFormat(t.cluster, FIRST_APP_FORMAT)
       const blocking = await t.app.start(blocker, { ...itemOf(0, 'other'), does: 'holds' })
       await t.sleep(100)
       await t.app.start(before, itemOf(0), { id: 'k0' })

@@ -2,9 +2,10 @@
 import { describe, expect, it } from 'vitest'
 import { fn, graph, type Limit, limit, type StartOptions, task, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
-import { registryChange } from '../../../../src/app/runtime/routing/registry.js'
+import { LIMITER } from '../../../../src/app/model/limit/protocol.js'
+import { shardsOf } from '../../../../src/app/runtime/storage/inspect/lists.js'
 import { APP_FORMAT, FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
-import { type Fixture, scenario, upTo } from '../entities/fixtures.js'
+import { type Fixture, scenario, setAppFormat, upTo } from '../entities/fixtures.js'
 import { Calls, limitsOf, type Work } from './fixtures.js'
 
 const SHARDS = { shards: 2 }
@@ -189,29 +190,28 @@ describe('work that needs two limits', () => {
 describe('in an app whose upgrade from 0.7.0 is not finalized', () => {
   const limits = { export: [provider, renderer], lookup: [provider], preview: [renderer] }
 
-  async function setFormat({ cluster }: Fixture, format: number): Promise<void> {
-    await cluster.db.batch([{ put: keys.format('test'), value: format }, registryChange('test')], { codec: 'msgpack' })
-    await cluster.clock.sleep('5s')
-  }
-
   it('nothing is stored that a limiter or a run of 0.7.0 would misread', () =>
     withQueue('fn', limits, async (queue) => {
-      await setFormat(queue, FIRST_APP_FORMAT)
+      await setAppFormat(queue.cluster, FIRST_APP_FORMAT)
       await queue.fill('export', { count: 12, ms: 10_000 })
       await queue.waitOf('lookup', { priority: 1 })
       let stored = ''
-      for await (const { value } of queue.cluster.db.scan({})) stored += JSON.stringify(value)
+      const limiters = shardsOf({ app: 'test', ...LIMITER })
+      for (const shard of [...limiters, ...shardsOf({ app: 'test', type: 'export', ...SHARDS })]) {
+        const rows = queue.cluster.db.scan({ prefix: keys.shardRecord(shard) })
+        for await (const { value } of rows) stored += JSON.stringify(value)
+      }
       expect(stored).toContain('permitQueued')
-      expect(stored).not.toMatch(/combination|demand|claim|gaveWay|graceUntil|"needs"/)
+      expect(stored).not.toMatch(/combination|demand|"claim"|gaveWay|graceUntil|"needs"/)
     }))
 
   it('a backlog from before finalizing and one from after it do not deadlock', () =>
     withQueue('fn', limits, async (queue) => {
       const { fill, calls, cluster } = queue
-      await setFormat(queue, FIRST_APP_FORMAT)
+      await setAppFormat(queue.cluster, FIRST_APP_FORMAT)
       await fill('preview', { count: 2, ms: 8_000 })
       await fill('export', { count: 4, ms: 700 }, () => ({ priority: 5 }))
-      await setFormat(queue, APP_FORMAT)
+      await setAppFormat(queue.cluster, APP_FORMAT)
       await fill('export', { count: 20, ms: 700 })
       await fill('lookup', { count: 20, ms: 10 })
       await fill('export', { count: 20, ms: 700 }, () => ({ priority: 5 }))

@@ -2,9 +2,8 @@
 import { describe, expect, it } from 'vitest'
 import { type WorkflowOptions, workflow } from '../../../../../src/app/index.js'
 import { keys } from '../../../../../src/app/model/entity/rows.js'
-import { registryChange } from '../../../../../src/app/runtime/routing/registry.js'
 import { APP_FORMAT, FIRST_APP_FORMAT } from '../../../../../src/common/base/library.js'
-import { take } from '../../entities/fixtures.js'
+import { setAppFormat, take } from '../../entities/fixtures.js'
 import { type Scenario, withHost } from '../fixtures.js'
 
 /** The fields that a host of Holdfast 0.7 would ignore in an event, and so arrive at another state. */
@@ -23,11 +22,6 @@ function importOf(options: WorkflowOptions, effects: string[]) {
   })
 }
 
-async function setFormat({ cluster }: Scenario, format: number): Promise<void> {
-  await cluster.db.batch([{ put: keys.format('test'), value: format }, registryChange('test')], { codec: 'msgpack' })
-  await cluster.clock.sleep('5s')
-}
-
 /** Returns the stored commits of a run as JSON. */
 async function commitsOf({ cluster }: Scenario, id: string): Promise<string> {
   const key = { shard: { app: 'test', type: 'import', number: 0 }, id }
@@ -41,10 +35,10 @@ async function outcomeOf({ isFinalized }: { isFinalized: boolean }) {
   const outcome = { effects, commits: '', status: '' }
   await withHost([importOf({ runTimeout: '100s' }, effects)], async (scenario) => {
     const { app, cluster, hosts } = scenario
-    await setFormat(scenario, FIRST_APP_FORMAT)
+    await setAppFormat(scenario.cluster, FIRST_APP_FORMAT)
     const run = await app.start('import')
     await hosts[0]!.restart({ modules: [importOf({ runTimeout: '100s', cleanupTimeout: '5m' }, effects)] })
-    if (isFinalized) await setFormat(scenario, APP_FORMAT)
+    if (isFinalized) await setAppFormat(scenario.cluster, APP_FORMAT)
     await run.signal('next')
     await cluster.clock.sleep('1s')
     await run.cancel()
@@ -72,9 +66,9 @@ describe('a run that began in the format of 0.7.0', () => {
 
   it('keeps the deadline of an unchanged runTimeout', () =>
     withHost([importOf({ runTimeout: '100s', cleanupTimeout: '1ms' }, [])], async (scenario) => {
-      await setFormat(scenario, FIRST_APP_FORMAT)
+      await setAppFormat(scenario.cluster, FIRST_APP_FORMAT)
       const run = await scenario.app.start('import')
-      await setFormat(scenario, APP_FORMAT)
+      await setAppFormat(scenario.cluster, APP_FORMAT)
       await run.signal('next')
       await scenario.cluster.clock.sleep('98s')
       expect((await run.describe()).status).toBe('failed')

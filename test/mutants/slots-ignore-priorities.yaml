@@ -1,0 +1,11 @@
+breaks: a worker grants its slots to the owner with the most urgent tasks
+standsFor: bulk work that takes half of the slots from urgent work once there are two hosts
+killedBy:
+  test: test/app/runtime/limits/priorities-across-hosts
+  title: go before another host
+edits:
+  - file: src/app/runtime/drivers/runs/dispatcher.ts
+    text: |-
+      SLOT_PRIORITY_FORMAT = 9
+    replacement: |-
+      SLOT_PRIORITY_FORMAT = 99
