@@ -18,6 +18,7 @@ import { expectPriority } from '../limit/priority.js'
 import { expectLabels } from '../workflow/api/labels.js'
 import type { Workflow } from '../workflow/api/types.js'
 import { workflowOf } from '../workflow/definitions/definition.js'
+import { expectNoReference } from '../workflow/rows/large-values.js'
 import { expectTiming } from './cron.js'
 import { expectScheduleCount, INPUT_BYTES_MAX } from './state.js'
 import type { Occurrence, Schedule, ScheduleOptions } from './types.js'
@@ -70,6 +71,7 @@ export function schedule(
   if (input !== undefined) {
     if (encodeChecked('the input', input, appLimits).length > INPUT_BYTES_MAX)
       throw invalidArgument('input', input, `at most ${INPUT_BYTES_MAX} bytes; pass the key of a larger value`)
+    expectNoReference('the input', input)
     validate('the input', runSchemas.input, input)
   }
   const definition = {

@@ -19,7 +19,7 @@ describe('starting a run', () => {
 
   it('by a message with an invalid fairness key fails without stopping the shard', () => {
     // The receiver must not rely on the sender's check of the options.
-    const unchecked = { ...one, expectMessageArguments: undefined }
+    const unchecked = { ...one, expectDeliverable: undefined }
     const Sender = entity(
       'sender',
       { shards: 1, initialState: () => ({}), events: {} },

@@ -130,7 +130,7 @@ describe('large values', () => {
       await ctx.call(Wallet, 'w').add(text as never)
     })
     return withHost([storing, Wallet], async ({ app }) => {
-      expect(await errorOf(app.invoke(storing))).toMatch(/^STUCK.*command takes at most 262144.*db\.bucket/)
+      expect(await errorOf(app.invoke(storing))).toMatch(/^STUCK.*ctx\.send take at most 262144.*db\.bucket/)
     })
   })
 

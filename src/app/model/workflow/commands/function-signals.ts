@@ -16,7 +16,7 @@ import { indexOf } from '../state/step-index.js'
 import { needsFirstTurn } from '../steps/function-steps.js'
 
 const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep in it'
-const UNREAD_MAX = { signals: 1_000, bytes: 128 * 1024 }
+export const UNREAD_MAX = { signals: 1_000, bytes: 128 * 1024 }
 
 /**
  * The limits are a little higher for a signal that the function is waiting for. Otherwise an inbox full of signals that

@@ -15,6 +15,7 @@
  */
 import { encodeLargeValue } from '../../../../client/data/values.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { ValidationError } from '../../../../common/base/schema.js'
 import { appLimits } from '../../entity/limits.js'
 import { decode, encodeChecked } from '../../entity/values/values.js'
 
@@ -86,6 +87,12 @@ export function isLargeValue(value: unknown): value is LargeValue {
   if (typeof value !== 'object' || value === null || !('$largeValue' in value)) return false
   const { key, bytes } = Object(value.$largeValue)
   return Array.isArray(key) && Number.isSafeInteger(bytes) && bytes >= 0
+}
+
+/** Refuses a user's value that a run would take for a reference, and try to load. */
+export function expectNoReference(what: string, value: unknown): void {
+  if (!isLargeValue(value)) return
+  throw new ValidationError(what, [{ path: ['$largeValue'], message: 'is reserved; rename this field' }])
 }
 
 /** Returns how the keys of the values that a run makes now begin. `name` is its `workflow/id`. */

@@ -21,10 +21,15 @@ const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
  * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
  */
 export function sizeOf(what: string, value: unknown): number {
+  const bytes = storedBytesOf(what, value)
+  if (bytes > VALUES_BYTES_MAX) throw tooLarge(what, bytes, VALUES_BYTES_MAX)
+  return bytes
+}
+
+/** Like `sizeOf`, but accepts any size. */
+export function storedBytesOf(what: string, value: unknown): number {
   // Nest the value as deeply as any row will, so that a depth error surfaces here and not when the row is encoded.
-  const { length } = encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED, encode)
-  if (length > VALUES_BYTES_MAX) throw tooLarge(what, length, VALUES_BYTES_MAX)
-  return length
+  return encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED, encode).length
 }
 
 /**
