@@ -199,6 +199,7 @@ function hostRows(): Row[] {
     answer: [['the answer to an update', 'call', { type: 'waiting', update: 'u' }]],
     published: [['a published value', 'view', { type: 'waiting', name: 'n', after: null }]],
     output: [['the output of a run', 'view', { type: 'waiting', startedAt: null, after: [0, 0], isFirst: true }]],
+    stepsAtWorkers: [['the steps of a run that workers have', 'inspect', { type: 'waiting' }]],
     eraseHistory: [['erase the history of an entity', 'repair', { revision: 0 }]],
     deleteRun: [['delete a run', 'repair', { revision: 0, timeMs: 0 }]],
     resume: [['resume', 'repair', {}]],

@@ -49,6 +49,7 @@ export function serveRequest(
     case 'answer':
     case 'published':
     case 'output':
+    case 'stepsAtWorkers':
       return serveThroughDriver(activation, request, respond)
     case 'resume':
       return resumeEntity(activation, respond)

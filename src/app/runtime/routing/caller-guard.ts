@@ -192,6 +192,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
       return request.action === 'rebuild' || request.action === 'drop' ? ['repair'] : ['view']
     case 'events':
     case 'state':
+    case 'stepsAtWorkers':
       return ['inspect']
     case 'resume':
     case 'rebuild':

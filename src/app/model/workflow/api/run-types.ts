@@ -405,7 +405,8 @@ export interface RunList extends AsyncIterable<RunSummary> {
   counts(): Promise<RunCounts>
   /**
    * Calls {@link Run.retry} for all matching open runs. Returns the number of runs that had something to retry. If the
-   * filter's status is that of an ended run, such as `'failed'`, those runs start over.
+   * filter's status is that of an ended run, such as `'failed'`, those runs start over. The runs of an ordered queue then
+   * keep their order, and the filter's `limit` takes the first of them.
    *
    * @throws HoldfastError if some runs could not be retried, or have refused to retry `step`, after retrying the others.
    * The message has both numbers, and the reason of one run.
@@ -413,7 +414,7 @@ export interface RunList extends AsyncIterable<RunSummary> {
   retry(step?: string, options?: RetryRunOptions): Promise<number>
   /**
    * Calls {@link Run.restart} for all matching runs. Ended runs match only if the filter names their status. Returns
-   * their number, and throws like `retry`.
+   * their number. It keeps the order of a queue, and throws, like `retry`.
    *
    * @experimental
    * @example
@@ -426,13 +427,14 @@ export interface RunList extends AsyncIterable<RunSummary> {
   complete(step: string, result?: unknown): Promise<number>
   /** Calls {@link Run.override} for all matching open runs. Returns their number, and throws like `retry`. */
   override(step: string, data: unknown): Promise<number>
-  /** Cancels all matching runs that are running or stuck. Returns their number, and throws like `terminate`. */
+  /** Cancels all matching runs that are running or stuck. Returns their number. Its order and errors are those of `terminate`. */
   cancel(): Promise<number>
   /**
-   * Terminates all matching runs that are running or stuck. Returns their number.
+   * Terminates all matching runs that are running or stuck. Returns their number. Runs that hold a permit or a worker's slot
+   * come last, so that those that wait for it do not begin.
    *
    * @throws HoldfastError if some runs could not be terminated, after terminating the others. The message has both
-   * numbers.
+   * numbers. If a shard cannot be reached, the runs that hold a permit or a slot remain too.
    */
   terminate(): Promise<number>
   /**
