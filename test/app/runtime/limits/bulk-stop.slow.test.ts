@@ -7,8 +7,8 @@ import { FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
 import { errorOf, type Fixture, scenario, upTo } from '../entities/fixtures.js'
 import { all } from './ordered-fixtures.js'
 
-/** More than a bulk change handles at a time. */
-const WAITERS = 200
+/** Stopping so many takes long enough for a freed permit to reach a waiter, and for that run to begin. */
+const WAITERS = 520
 const URGENT = 6
 const shards = 8
 
@@ -62,13 +62,16 @@ interface Backlog extends Fixture {
 /** Queues old runs behind newer and more urgent ones, which a list has first. Their work lasts until it is aborted. */
 function withBacklog(wait: Wait, body: (backlog: Backlog) => Promise<void>): Promise<void> {
   const began: string[] = []
+  const seen = new Set<string>()
   let unblock = () => {}
   const unblocked = new Promise<void>((resolve) => {
     unblock = resolve
   })
   const job = WAITS[wait](async ({ signal }, id) => {
     if (id.startsWith('blocker')) return unblocked
-    began.push(id)
+    // A takeover may repeat work that has begun.
+    if (!seen.has(id)) began.push(id)
+    seen.add(id)
     await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
   })
   return scenario({ modules: [job], hosts: 2 }, async (fixture) => {
@@ -149,7 +152,7 @@ it('a bulk terminate leaves the holders while runs that may wait for them cannot
     expect(await errorOf(openRuns(operator).terminate())).toMatch(/may remain/)
     hosts[0]!.resume()
     expect(await countOpen()).toBeGreaterThan(0)
-    expect(began.filter((id) => id.startsWith('old'))).toEqual([])
+    expect(began).toEqual([])
     await openRuns(app).terminate()
     expect(await countOpen()).toBe(0)
   }))
