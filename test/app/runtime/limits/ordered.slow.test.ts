@@ -173,10 +173,7 @@ describe('while run 0 holds the key, with run 2 in the front of the queue and ru
     ['erasing the holder lets the next run go', { act: (t) => erase(t, 0) }],
     ['cancelled waiters are skipped', { act: both((t, n) => t.runOf(n).cancel()), order: except(2, 12) }],
     ['erased waiters are skipped', { act: both(erase), order: except(2, 12) }],
-    [
-      'rejected starts are skipped',
-      { special: { 2: { n: -1 }, 12: { options: { priority: 9 as Priority } } }, order: except(2, 12) },
-    ],
+    ['rejected starts are skipped', { special: { 2: { n: -1 }, 12: { n: -2 } }, order: except(2, 12) }],
     [
       'starts that find a run with their id take no place',
       {
