@@ -124,6 +124,10 @@ const tasks = {
         about: 'random workflow functions under faults and code changes, against an oracle',
         program: 'test/sim/functions/run.js',
       },
+      delays: {
+        about: 'workflows that run calmly and under backlogs, pauses and takeovers, compared',
+        program: 'test/sim/delays/run.js',
+      },
       releases: {
         about: 'histories of versions, patches and rollbacks under open runs',
         program: 'test/sim/releases/run.js',

@@ -6,6 +6,7 @@ export const suites = {
   entities: { seeds: upTo(80), program: new URL('./worker.js', import.meta.url) },
   workflows: { seeds: upTo(60), program: new URL('../workflows/worker.js', import.meta.url) },
   functions: { seeds: upTo(70), program: new URL('../functions/worker.js', import.meta.url) },
+  delays: { seeds: upTo(60), program: new URL('../delays/worker.js', import.meta.url) },
   releases: { seeds: upTo(120), program: new URL('../releases/worker.js', import.meta.url) },
   limits: { seeds: upTo(80), program: new URL('../limits/worker.js', import.meta.url) },
   serverless: { seeds: upTo(60), program: new URL('../serverless/worker.js', import.meta.url) },

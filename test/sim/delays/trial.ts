@@ -1,0 +1,205 @@
+/** A trial runs one scenario once. It follows the run, acts out the script, and repairs the run as an operator would. */
+import type { App, RejectedError, Run, RunDescription, StepDescription } from '../../../src/app/index.js'
+import type { World } from '../entities/world.js'
+import type { Code } from './code.js'
+import { PARALLEL_MARK } from './execute.js'
+import type { Outside } from './outside.js'
+import type { Action, Cancel, Cue, Message, Scenario } from './scenario.js'
+
+/** A trial looks at its run soon after the run's code has done something, and then less and less often. */
+const POLL_MS = { min: 100, max: 2_500 }
+const CALL = { timeout: '10m' } as const
+
+export interface TrialDeps {
+  readonly world: World
+  readonly code: Code
+  readonly app: App
+  /** Whether the runs have had all the time that they could need. */
+  isOverdue(): boolean
+}
+
+/** What came of a signal or an update. */
+export interface Delivery {
+  readonly message: Message
+  /** 'ok', the answer to an update, or the code of an error. */
+  readonly reply: string
+}
+
+/** All that a user can see of a run. */
+export interface Outcome {
+  readonly status: string
+  readonly result: unknown
+  readonly error: string | undefined
+  readonly published: unknown
+  /** They are sorted, because steps run beside each other. */
+  readonly effects: readonly string[]
+  readonly compensations: readonly string[]
+  readonly warnings: readonly string[]
+  /** How often an operator had to retry a step. */
+  readonly repairs: number
+  readonly deliveries: readonly Delivery[]
+  readonly unreadSignals: readonly string[]
+  /** Whether the run has ever been stuck for lack of a worker. */
+  readonly lackedWorker: boolean
+}
+
+export class Trial {
+  readonly #deps: TrialDeps
+  readonly #id: string
+  readonly #scenario: Scenario
+  readonly #outside: Outside
+  readonly #cuesLeft: Set<Cue>
+  readonly #performances: Promise<void>[] = []
+  readonly #replies = new Map<Message, Promise<string>>()
+  #repairs = 0
+  #pollMs = POLL_MS.min
+  #wake = () => {}
+  #run!: Run
+
+  constructor(deps: TrialDeps, id: string, scenario: Scenario) {
+    this.#deps = deps
+    this.#id = id
+    this.#scenario = scenario
+    this.#cuesLeft = new Set(scenario.script)
+    this.#outside = deps.code.register(id, scenario)
+    this.#outside.onProgress = () => this.#lookSoon()
+  }
+
+  async run(): Promise<Outcome> {
+    const { app, world } = this.#deps
+    const scenario = this.#scenario
+    const input = scenario.workflow === 'graph' ? scenario.program : scenario.input(app.nowMs())
+    this.#run = await app.start(scenario.workflow, input, { id: this.#id })
+    for (;;) {
+      const description = await this.#run.describe()
+      for (const cue of this.#cuesLeft) this.#maybePerform(cue, description)
+      if (hasEnded(description)) break
+      if (this.#deps.isOverdue()) return this.#outcome(description, [])
+      await this.#maybeRepair(description)
+      await this.#pause()
+    }
+    await Promise.all(this.#performances)
+    const deliveries: Delivery[] = []
+    // They are in the order of the script, because a delay changes the order in which late messages are sent.
+    for (const message of scenario.script.flatMap(({ actions }) => actions).filter(isMessage)) {
+      const reply = await this.#replies.get(message)
+      if (reply !== undefined) deliveries.push({ message, reply })
+    }
+    world.count('messages', deliveries.length)
+    return this.#outcome(await this.#run.describe(), deliveries)
+  }
+
+  #lookSoon(): void {
+    if (this.#pollMs > 4 * POLL_MS.min) void this.#deps.world.sleep(POLL_MS.min).then(this.#wake)
+    this.#pollMs = POLL_MS.min
+  }
+
+  #pause(): Promise<void> {
+    this.#pollMs = Math.min(3 * this.#pollMs, POLL_MS.max)
+    return new Promise((resolve) => {
+      this.#wake = resolve
+      void this.#deps.world.sleep(this.#pollMs).then(resolve)
+    })
+  }
+
+  #maybePerform(cue: Cue, description: RunDescription): void {
+    const reached = this.#findReached(cue, description)
+    const isReady = (action: Action) => isMessage(action) || hasPublished(description, action)
+    if (reached === undefined || !cue.actions.every(isReady)) return
+    this.#cuesLeft.delete(cue)
+    const performance = this.#perform(cue, reached)
+    this.#deps.world.spawn(performance)
+    this.#performances.push(performance)
+  }
+
+  /** Returns when the run has reached the point of a cue, if it has. */
+  #findReached({ at }: Cue, { startedAt, steps, round = 0 }: RunDescription): Reached | undefined {
+    if (at.type === 'start') return { atMs: startedAt }
+    if (at.type === 'gate') return this.#outside.gates.get(at.gate)!.isReached ? { atMs: startedAt } : undefined
+    const step = steps.find(({ name }) => name === at.step)
+    if (step?.startedAt === undefined || round !== (at.round ?? 0)) return undefined
+    if (at.type === 'step begun') return { atMs: step.startedAt, step }
+    return step.status === 'completed' ? { atMs: step.updatedAt, step } : undefined
+  }
+
+  async #perform({ at, afterMs, actions }: Cue, { atMs, step }: Reached): Promise<void> {
+    const { app, world } = this.#deps
+    if (afterMs !== undefined) await world.sleep(Math.max(0, atMs + afterMs - app.nowMs()))
+    for (const action of actions) {
+      if (isMessage(action)) await this.#send(action, step?.question)
+      else await this.#run.cancel().catch(ignoreFinished)
+    }
+    if (at.type === 'gate') this.#outside.gates.get(at.gate)!.isOpen = true
+  }
+
+  /** Resolves once the run has admitted or rejected the message. An update may be answered much later. */
+  async #send(message: Message, question: string | undefined): Promise<void> {
+    const { type, name, data, isAnswer } = message
+    const run = this.#run
+    const sent =
+      type === 'update'
+        ? run.update(name, data, CALL)
+        : run.signal(name, data, isAnswer && question !== undefined ? { question } : {})
+    const reply = sent.then(
+      (answer) => (type === 'update' ? `answered ${answer}` : 'ok'),
+      (error: RejectedError) => error.code,
+    )
+    this.#replies.set(message, reply)
+    if (type === 'signal') await reply
+    else await this.#untilAdmitted()
+  }
+
+  /** The calls of one caller keep their order, so an update has arrived once a later call is rejected. */
+  async #untilAdmitted(): Promise<void> {
+    await this.#run.signal('nobody', undefined, { question: 'never asked' }).catch(() => {})
+  }
+
+  async #maybeRepair({ status, steps }: RunDescription): Promise<void> {
+    const step = steps.find((each) => each.status === 'stuck')
+    if (status !== 'stuck' || step === undefined) return
+    this.#repairs++
+    await this.#run.retry(step.name)
+  }
+
+  async #outcome(description: RunDescription, deliveries: readonly Delivery[]): Promise<Outcome> {
+    const { status, result, error, published, warnings = [], unreadSignals = [] } = description
+    const { effects, compensations } = this.#outside
+    const isParallel = (compensation: string) => compensation.includes(PARALLEL_MARK)
+    const history = warnings.length === 0 ? [] : await this.#run.history()
+    return {
+      status,
+      result,
+      error: error && `${error.code ?? error.name}: ${error.message}`,
+      published,
+      effects: effects.toSorted(),
+      compensations: [...compensations.filter((each) => !isParallel(each)), ...compensations.filter(isParallel).sort()],
+      // The number in a name such as `work#2` follows the order in which parallel branches have asked for their steps.
+      warnings: warnings.map((warning) => warning.replace(/#\d+/g, '')).sort(),
+      repairs: this.#repairs,
+      deliveries,
+      unreadSignals: unreadSignals.map(({ name }) => name),
+      lackedWorker: history.some(({ type }) => type === 'noWorker'),
+    }
+  }
+}
+
+interface Reached {
+  readonly atMs: number
+  readonly step?: StepDescription
+}
+
+function isMessage(action: Action): action is Message {
+  return action.type !== 'cancel'
+}
+
+function hasPublished({ published = {} }: RunDescription, { afterPublished = [] }: Cancel): boolean {
+  return afterPublished.every((name) => name in published)
+}
+
+function hasEnded({ status }: RunDescription): boolean {
+  return status !== 'running' && status !== 'stuck'
+}
+
+function ignoreFinished(error: RejectedError): void {
+  if (error.code !== 'FINISHED') throw error
+}
