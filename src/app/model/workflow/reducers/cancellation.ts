@@ -12,24 +12,21 @@
 import { isAction } from '../graphs/graph.js'
 import type { FunctionRun, FunctionState } from '../state/run.js'
 import { needsFirstTurn } from '../steps/function-steps.js'
+import { resetCleanupClock } from './cleanup-clock.js'
 import type { NewStep, TurnActions } from './turn-actions.js'
 
 const CLEANUP_TIMEOUT_MS_DEFAULT = 3_600_000
 
-/** Returns when a cleanup that begins at this time is given up. */
+/** Returns when a cleanup that begins at this time is given up, if all of its time counts. See cleanup-clock.ts. */
 export function cleanupDeadlineAfter({ cleanupTimeoutMs }: FunctionRun, at: number): number {
   return at + (cleanupTimeoutMs ?? CLEANUP_TIMEOUT_MS_DEFAULT)
-}
-
-/** Returns when the function's cleanup times out, if it has begun. A cancelled run has that deadline between rounds too. */
-export function cleanupDeadlineOf({ phase, cancellation }: FunctionState): number | undefined {
-  return phase.name === 'cleanup' ? phase.deadline : cancellation?.deadline
 }
 
 export function beginCancellation(run: FunctionRun, at: number): void {
   const state = run.function
   const deadline = cleanupDeadlineAfter(run, at)
   state.cancellation = { stage: 'pending', at, precedesRound: needsFirstTurn(state), deadline }
+  resetCleanupClock(state)
   // A round that has continued as new may have used up most of its own time for cleanup.
   if (state.phase.name === 'cleanup') state.phase = { name: 'cleanup', deadline }
 }

@@ -109,6 +109,7 @@ export const TOTALS = {
   activeTransactions: (step) =>
     step.kind === 'transaction' && (step.isInDoubt || step.status === 'retrying' || step.status === 'waiting'),
   delivered: (step) => step.delivery === 'delivered',
+  workUnderWay: isWorkUnderWay,
   /** The steps that will give the function an outcome even if no signal comes. */
   comingOutcomes: hasOutcomeComing,
   /** The results that the function has yet to receive, and that can be moved from the state to rows of their own. */
@@ -161,6 +162,15 @@ export function hasOrders({ toStop, toRetry = [] }: Children): boolean {
  */
 export function outlivesRound(step: StepState): boolean {
   return step.kind === 'children' && isForwardStep(step) && step.status === 'running' && step.cancelReason !== 'race'
+}
+
+/**
+ * Whether a step waits for a permit or a slot, or does work that will end by itself. A child may wait for a signal for ever,
+ * unless it has been cancelled.
+ */
+function isWorkUnderWay({ kind, status, cancelReason }: StepState): boolean {
+  if (kind === 'children' && cancelReason === undefined) return false
+  return status === 'waiting' || status === 'running'
 }
 
 function isOpenCompensation(step: ActionStep): boolean {
