@@ -16,8 +16,8 @@ import { compute, type NodeModel, SKIPPED } from '../workflows/oracle.js'
 import { type Job, LimitChecker, type LimitName, Outside, POOL_CONCURRENCY, RATE } from './outside.js'
 import { DEADLINE_MS, type Scenario } from './scenario.js'
 
-/** All three are shorter than a disturbance. */
-export const STEP_OPTIONS = { timeout: '12s', maxAttempts: 1 } as const
+/** The three timeouts are shorter than a disturbance. A flaky step needs both of its attempts. */
+export const STEP_OPTIONS = { timeout: '12s', maxAttempts: 2, backoff: { initial: 300 } } as const
 const CLEANUP_TIMEOUT_MS = 10_000
 const RUN_TIMEOUT_MS = 15_000
 
@@ -86,6 +86,7 @@ export class Code {
       repairable: this.#defineFunction('repairable', { onFailure: 'wait' }),
       failing: this.#defineFunction('failing', { onFailure: 'fail' }),
       timed: this.#defineFunction('timed', { onFailure: 'fail', runTimeout: RUN_TIMEOUT_MS }),
+      exclusive: this.#defineFunction('exclusive', { onFailure: 'fail', limit: limit('solo', { concurrency: 1 }) }),
     }
     this.child = workflow('child', this.#functionOptions(), (ctx, { id, job }: Order) => ctx.run(this.work, id, job))
     this.graph = this.#defineGraph()
@@ -120,7 +121,7 @@ export class Code {
     return { shards: this.#world.plan.shards, concurrencyPerHost: this.slots, cleanupTimeout: CLEANUP_TIMEOUT_MS }
   }
 
-  #defineFunction(name: string, options: { onFailure: 'wait' | 'fail'; runTimeout?: number }) {
+  #defineFunction(name: string, options: { onFailure: 'wait' | 'fail'; runTimeout?: number; limit?: Limit }) {
     return workflow(name, { ...this.#functionOptions(), ...options }, (ctx: WorkflowContext<unknown>, input) => {
       const { scenario, outside } = this.#runs.get(ctx.runId)!
       if (scenario.workflow === 'graph') throw new Error(`${ctx.runId} is the id of a graph`)

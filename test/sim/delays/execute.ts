@@ -1,5 +1,5 @@
 /** Runs a random program with the interpreter of the simulation of workflow functions, and then its ending. */
-import type { WorkflowContext } from '../../../src/app/index.js'
+import type { Step, WorkflowContext } from '../../../src/app/index.js'
 import { type Input, Interpreter, type Receipt, type Request, type Steps } from '../functions/interpreter.js'
 import { type Program, UPDATE } from '../functions/programs.js'
 import { STEP_OPTIONS } from './code.js'
@@ -126,6 +126,7 @@ class Execution {
       durationMs: DURATIONS_MS[id % DURATIONS_MS.length]!,
       gate: `${id}`,
       declines: request.declines,
+      isFlaky: id % 5 === 4,
       ...(request.isLimited && { limits: LIMITS[id % LIMITS.length]! }),
     }
     const step = this.#start(name, request.type, job)
@@ -135,7 +136,7 @@ class Execution {
     return { site: request.site, number: id + 1 }
   }
 
-  #start(name: string, type: Request['type'], job: Job) {
+  #start(name: string, type: Request['type'], job: Job): Step<unknown> {
     const ctx = this.#ctx
     const { code, outside } = this.#setting
     const id = ctx.runId
@@ -143,7 +144,13 @@ class Execution {
       case 'task':
         return ctx.run(code.taskFor(job), id, job)
       case 'child':
-        return ctx.child(code.child, { id, job })
+        // A cancel at a gate would find the other items of a map at no particular place.
+        if (outside.gates.has(job.gate!)) return ctx.child(code.child, { id, job })
+        return ctx.map(
+          code.child,
+          [1, 2, 3].map((item) => ({ id, job: { ...job, site: `${job.site} item ${item}` } })),
+          { concurrency: 2 },
+        ) as Step<unknown>
       case 'command':
         return ctx.call(code.ledger, id).add(job.site)
       case 'transaction':

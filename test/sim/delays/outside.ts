@@ -19,6 +19,8 @@ export interface Job {
   readonly durationMs: number
   readonly limits?: readonly LimitName[]
   readonly gate?: string
+  /** Its first attempt fails, and is retried without an operator. */
+  readonly isFlaky?: boolean
   readonly declines?: 'never' | 'once' | 'always'
 }
 
@@ -33,15 +35,18 @@ export class LimitChecker {
   readonly #world: World
   readonly #inPool = new Set<{ readonly label: string }>()
   #paced: { readonly label: string; readonly atMs: number }[] = []
+  /** The runs of the workflow 'exclusive', in the order of their first steps. */
+  readonly #exclusive: string[] = []
 
   constructor(world: World) {
     this.#world = world
   }
 
   /** Returns the function to call when the code has ended. */
-  begin(label: string, limits: readonly LimitName[]): () => void {
+  begin({ workflow, runId }: TaskContext, { site, limits = [] }: Job): () => void {
+    if (workflow === 'exclusive') this.#checkExclusive(runId)
     const { nowMs } = this.#world.cluster
-    const usage = { label, atMs: nowMs }
+    const usage = { label: `${runId} ${site}`, atMs: nowMs }
     if (limits.includes('pool')) {
       this.#inPool.add(usage)
       this.#check('pool', [...this.#inPool], POOL_CONCURRENCY)
@@ -51,6 +56,13 @@ export class LimitChecker {
       this.#check('pace', this.#paced, RATE.count)
     }
     return () => void this.#inPool.delete(usage)
+  }
+
+  #checkExclusive(runId: string): void {
+    if (!this.#exclusive.includes(runId)) this.#exclusive.push(runId)
+    if (this.#exclusive.length > 1) this.#world.count('limit reached: solo')
+    const newest = this.#exclusive.at(-1)
+    if (newest !== runId) this.#world.report([`the runs ${runId} and ${newest} have overlapped under a limit of one`])
   }
 
   #check(name: LimitName, usages: readonly object[], allowed: number): void {
@@ -79,10 +91,11 @@ export class Outside {
     }
   }
 
-  async work(step: TaskContext, { site, durationMs, limits = [], gate, declines }: Job): Promise<void> {
+  async work(step: TaskContext, job: Job): Promise<void> {
+    const { site, durationMs, gate, declines, isFlaky } = job
     const isFirstAttempt = !this.effects.includes(site)
     this.effects.push(site)
-    const end = this.#limits.begin(`${step.runId} ${site}`, limits)
+    const end = this.#limits.begin(step, job)
     try {
       await this.#world.sleep(durationMs)
       await this.#pass(step, this.gates.get(gate ?? ''))
@@ -91,6 +104,7 @@ export class Outside {
       this.onProgress()
     }
     if (declines === 'always' || (declines === 'once' && isFirstAttempt)) throw new NonRetryableError(ON_PURPOSE)
+    if (isFlaky && isFirstAttempt) throw new Error(ON_PURPOSE)
   }
 
   /** Records a command or a transaction. Its code may be called again, and the store applies it only once. */

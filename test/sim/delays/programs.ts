@@ -20,6 +20,7 @@ import { type Action, type Cue, type FunctionScenario, LATE_MS, lateCue, type Me
 const WAITS_MAX = 2
 const ENDINGS: readonly Ending[] = ['return', 'wait', 'wait', 'wait', 'race with a signal']
 const CANCELLED_ENDINGS: readonly Ending[] = ['cleanup', 'cleanup', 'cleanup that hangs', 'queued task']
+const QUICK_WORKFLOWS: readonly FunctionScenario['workflow'][] = ['timed', 'exclusive', 'exclusive']
 const PARALLEL: readonly Compound['type'][] = ['all', 'race', 'any', 'allSettled', 'early']
 
 export const PROGRAM_KINDS = [...new Set([...ENDINGS, ...CANCELLED_ENDINGS])].map((ending) => `program with ${ending}`)
@@ -45,6 +46,8 @@ export function randomProgramScenario(random: SeededRandom): FunctionScenario {
 class Generator {
   readonly #random: SeededRandom
   readonly #workflow: FunctionScenario['workflow']
+  /** A timed run must end well before its timeout unless it is disturbed, and an exclusive one keeps the others waiting. */
+  readonly #isQuick: boolean
   readonly #isCancelled: boolean
   /** The steps at which the run may get messages or a cancel. */
   readonly #gates: { readonly work: Work; readonly place: Place }[] = []
@@ -55,14 +58,15 @@ class Generator {
 
   constructor(random: SeededRandom) {
     this.#random = random
-    this.#workflow = random.chance(0.1) ? 'timed' : random.pick(['repairable', 'failing'] as const)
-    this.#isCancelled = this.#workflow !== 'timed' && random.chance(0.45)
+    this.#workflow = random.pick(random.chance(0.25) ? QUICK_WORKFLOWS : (['repairable', 'failing'] as const))
+    this.#isQuick = QUICK_WORKFLOWS.includes(this.#workflow)
+    this.#isCancelled = !this.#isQuick && random.chance(0.45)
   }
 
   scenario(): FunctionScenario {
     const random = this.#random
     const program = this.#program()
-    const ending = this.#workflow === 'timed' ? 'return' : random.pick(this.#isCancelled ? CANCELLED_ENDINGS : ENDINGS)
+    const ending = this.#isQuick ? 'return' : random.pick(this.#isCancelled ? CANCELLED_ENDINGS : ENDINGS)
     const forms = Array.from({ length: this.#waitCount + 1 }, () => random.pick(WAIT_FORMS))
     const plan: Plan = { program, forms, ending, sequentialIds: this.#sequentialIds }
     return {
@@ -80,8 +84,7 @@ class Generator {
     const features = { declines, hasChildren: true, hasLimits: true, hasLargeResults: false, checkRatio: 0.1 } as const
     let program = randomProgram(this.#random, features)
     while (JSON.stringify(program).length > 1_500) program = randomProgram(this.#random, features)
-    // A timed run must end well before its timeout, unless it is disturbed.
-    if (program.rounds > 1 || this.#workflow === 'timed') this.#waitsLeft = 0
+    if (program.rounds > 1 || this.#isQuick) this.#waitsLeft = 0
     return {
       ...program,
       hasRendezvous: false,

@@ -54,11 +54,16 @@ const RECIPES: Readonly<Record<string, Recipe>> = {
     scripts: [
       [cue(START, signal('event', 'a'), signal('event', 'b'))],
       [lateCue(begun('event'), signal('event', 'a'))],
+      [lateCue(begun('event'), { ...signal('event', 'a'), startsRun: true })],
     ],
   },
   reindex: {
     definition: recipes.reindex,
-    scripts: [[cue(begun('condition'), signal('changed', 'a'))], [lateCue(begun('condition'), signal('changed', 'a'))]],
+    scripts: [
+      [cue(begun('condition'), signal('changed', 'a'))],
+      [lateCue(begun('condition'), signal('changed', 'a'))],
+      [lateCue(begun('condition'), { ...signal('changed', 'a'), startsRun: true })],
+    ],
   },
   packing: { definition: recipes.packing, racesTimer: true, scripts: [[]] },
   quotes: { definition: recipes.quotes, input: () => ['dhl', 'ups'], racesTimer: true, scripts: [[]] },

@@ -14,6 +14,6 @@ await runSuite({
     ...[...PROGRAM_KINDS, ...RECIPE_KINDS, 'graph'].map((kind) => `scenario: ${kind}`),
     ...ALLOWED.map((name) => `allowed: ${name}`),
     ...['completed', 'failed', 'cancelled'].map((status) => `ended as ${status}`),
-    ...['limit reached: pool', 'limit reached: pace', 'runs repaired'],
+    ...['limit reached: pool', 'limit reached: pace', 'limit reached: solo', 'runs repaired'],
   ],
 })

@@ -18,6 +18,8 @@ export interface Message {
   readonly data?: number | string | boolean
   /** It answers the question of the wait that it is tied to. */
   readonly isAnswer?: boolean
+  /** It is sent with a start that has `reuseId`, so that a next run gets it if this one does not. */
+  readonly startsRun?: boolean
   /** The run may have ended by the time that it arrives. */
   readonly mayMissRun?: boolean
 }
@@ -57,8 +59,11 @@ interface ScenarioBase {
 }
 
 export interface FunctionScenario extends ScenarioBase {
-  /** After an uncaught failure, a run of 'repairable' waits for an operator, and the others fail. */
-  readonly workflow: 'repairable' | 'failing' | 'timed'
+  /**
+   * After an uncaught failure, a run of 'repairable' waits for an operator, and the others fail. 'timed' has a `runTimeout`,
+   * and the runs of 'exclusive' have a limit of one.
+   */
+  readonly workflow: 'repairable' | 'failing' | 'timed' | 'exclusive'
   /** It is only printed. */
   readonly program?: unknown
   /** Whether the program races a step against a timer. */

@@ -49,12 +49,14 @@ export class Trial {
   readonly #scenario: Scenario
   readonly #outside: Outside
   readonly #cuesLeft: Set<Cue>
-  readonly #performances: Promise<void>[] = []
+  /** The cues that have been reached, and whose actions are not done yet. */
+  readonly #performances = new Set<Promise<void>>()
   readonly #replies = new Map<Message, Promise<string>>()
   #repairs = 0
   #pollMs = POLL_MS.min
   #wake = () => {}
   #run!: Run
+  #input: unknown
 
   constructor(deps: TrialDeps, id: string, scenario: Scenario) {
     this.#deps = deps
@@ -70,15 +72,21 @@ export class Trial {
     const scenario = this.#scenario
     const input = scenario.workflow === 'graph' ? scenario.program : scenario.input(app.nowMs())
     this.#run = await app.start(scenario.workflow, input, { id: this.#id })
+    this.#input = input
     for (;;) {
+      const wasPerforming = this.#performances.size > 0
       const description = await this.#run.describe()
       for (const cue of this.#cuesLeft) this.#maybePerform(cue, description)
-      if (hasEnded(description)) break
+      if (hasEnded(description)) {
+        if (!wasPerforming && this.#performances.size === 0) break
+        // A late message may start another run under this id.
+        await Promise.all(this.#performances)
+        continue
+      }
       if (this.#deps.isOverdue()) return this.#outcome(description, [])
       await this.#maybeRepair(description)
       await this.#pause()
     }
-    await Promise.all(this.#performances)
     const deliveries: Delivery[] = []
     // They are in the order of the script, because a delay changes the order in which late messages are sent.
     for (const message of scenario.script.flatMap(({ actions }) => actions).filter(isMessage)) {
@@ -107,9 +115,11 @@ export class Trial {
     const isReady = (action: Action) => isMessage(action) || hasPublished(description, action)
     if (reached === undefined || !cue.actions.every(isReady)) return
     this.#cuesLeft.delete(cue)
-    const performance = this.#perform(cue, reached)
+    const performance: Promise<void> = this.#perform(cue, reached).then(
+      () => void this.#performances.delete(performance),
+    )
     this.#deps.world.spawn(performance)
-    this.#performances.push(performance)
+    this.#performances.add(performance)
   }
 
   /** Returns when the run has reached the point of a cue, if it has. */
@@ -134,19 +144,21 @@ export class Trial {
 
   /** Resolves once the run has admitted or rejected the message. An update may be answered much later. */
   async #send(message: Message, question: string | undefined): Promise<void> {
-    const { type, name, data, isAnswer } = message
-    const run = this.#run
-    const sent =
-      type === 'update'
-        ? run.update(name, data, CALL)
-        : run.signal(name, data, isAnswer && question !== undefined ? { question } : {})
-    const reply = sent.then(
+    const { type } = message
+    const reply = this.#call(message, question).then(
       (answer) => (type === 'update' ? `answered ${answer}` : 'ok'),
       (error: RejectedError) => error.code,
     )
     this.#replies.set(message, reply)
     if (type === 'signal') await reply
     else await this.#untilAdmitted()
+  }
+
+  #call({ type, name, data, isAnswer, startsRun }: Message, question: string | undefined): Promise<unknown> {
+    if (type === 'update') return this.#run.update(name, data, CALL)
+    if (!startsRun) return this.#run.signal(name, data, isAnswer && question !== undefined ? { question } : {})
+    const options = { id: this.#id, reuseId: 'ifEnded', withSignal: { name, data } } as const
+    return this.#deps.app.start(this.#scenario.workflow, this.#input, options)
   }
 
   /** The calls of one caller keep their order, so an update has arrived once a later call is rejected. */
@@ -196,8 +208,8 @@ function hasPublished({ published = {} }: RunDescription, { afterPublished = [] 
   return afterPublished.every((name) => name in published)
 }
 
-function hasEnded({ status }: RunDescription): boolean {
-  return status !== 'running' && status !== 'stuck'
+function hasEnded({ status, unreadSignals = [] }: RunDescription): boolean {
+  return status !== 'running' && status !== 'stuck' && !unreadSignals.some(({ awaitsSuccessor }) => awaitsSuccessor)
 }
 
 function ignoreFinished(error: RejectedError): void {
