@@ -84,7 +84,7 @@ export function defineCommands<Commands>(
 
 /**
  * Converts handlers that take named fields into the commands of an entity type, which take a list of arguments. Each
- * handler runs inside `around`.
+ * handler runs inside `around`, which also gets the name of the command.
  */
 export function toEntityCommands<
   Commands extends Record<string, { parse(args: readonly unknown[]): unknown }>,

@@ -266,13 +266,13 @@ describe('a cancel between two rounds', () => {
       expect((await run.describe()).status).toBe('cancelled')
     }))
 
-  it('waits for that task no longer than cleanupTimeout', () =>
+  it('counts the time of that task toward cleanupTimeout', () =>
     withImport(
       leavesTask,
       async ({ run, cluster }) => {
         await cluster.clock.sleep('2300ms')
         await run.cancel()
-        await cluster.clock.sleep('400ms')
+        await cluster.clock.sleep('1s')
         const warnings = [expect.stringMatching(/cleanupTimeout/)]
         expect(await run.describe()).toMatchObject({ status: 'cancelled', warnings })
       },

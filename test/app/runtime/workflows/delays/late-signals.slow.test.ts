@@ -1,0 +1,207 @@
+/** No signal or update overtakes what has happened over five seconds before it, however far its run is behind. */
+import { describe, expect, it } from 'vitest'
+import { graph, type Run, task, type WorkflowContext } from '../../../../../src/app/index.js'
+import { commitsOf, DELAYS, type Delay, type Setup, useFirstFormat, withFlow } from './fixtures.js'
+
+type Handler = (ctx: WorkflowContext<unknown>, input: unknown) => Promise<unknown>
+
+const timeout = '10s'
+const verdictOf = (isApproved: unknown) => (isApproved ? 'approved' : 'expired')
+
+function condition(listen: 'onSignal' | 'onUpdate'): Handler {
+  return async (ctx) => {
+    let isApproved = false
+    const approve = () => {
+      isApproved = true
+    }
+    if (listen === 'onSignal') ctx.onSignal('approve', approve)
+    else ctx.onUpdate('approve', approve)
+    return verdictOf(await ctx.condition(() => isApproved, { timeout }))
+  }
+}
+
+const WAITS = {
+  'a timeout': async (ctx) => verdictOf(await ctx.waitForSignal('approve', { timeout })),
+  'a race with a sleep': (ctx) =>
+    ctx.race(
+      () => ctx.waitForSignal('approve').then(() => 'approved'),
+      () => ctx.sleep('deadline', timeout).then(() => 'expired'),
+    ),
+  'a condition': condition('onSignal'),
+  'a condition on an update': condition('onUpdate'),
+  async 'a sleep with a handler'(ctx) {
+    let isApproved = false
+    ctx.onSignal('approve', () => {
+      isApproved = true
+    })
+    await ctx.sleep('deadline', timeout)
+    return verdictOf(isApproved)
+  },
+} satisfies Record<string, Handler>
+
+type WaitName = keyof typeof WAITS
+const WAIT_NAMES = Object.keys(WAITS) as WaitName[]
+const DELAY_NAMES = Object.keys(DELAYS) as (keyof typeof DELAYS)[]
+
+interface Approval {
+  readonly delay: Delay
+  readonly afterMs: number
+  readonly send?: (run: Run) => Promise<unknown>
+}
+
+/** Starts a run, delays it once it waits, and approves it that long after its start. */
+async function approve(setup: Setup, { delay, afterMs, send = (run) => run.signal('approve', true) }: Approval) {
+  const { app, cluster } = setup
+  const run = await app.start('flow')
+  const approveAtMs = app.nowMs() + afterMs
+  await cluster.clock.sleep('500ms')
+  const release = await delay(setup)
+  await cluster.clock.sleep(approveAtMs - app.nowMs())
+  const sent = send(run).catch((error) => error.code)
+  await cluster.clock.sleep('5s')
+  await release()
+  await cluster.clock.sleep('5s')
+  return { ...(await run.describe()), reply: await sent }
+}
+
+function senderFor(wait: WaitName): Pick<Approval, 'send'> {
+  return wait === 'a condition on an update' ? { send: (run) => run.update('approve', true, { timeout: '5m' }) } : {}
+}
+
+describe.each(DELAY_NAMES)('with %s', (name) => {
+  const delay = DELAYS[name]
+
+  it.each(WAIT_NAMES)('an approval after 51 s loses against %s of 10 s', (wait) =>
+    withFlow(WAITS[wait], async (setup) => {
+      const outcome = await approve(setup, { delay, afterMs: 51_000, ...senderFor(wait) })
+      expect(outcome).toMatchObject({ result: 'expired', unreadSignals: [{ name: 'approve' }] })
+    }),
+  )
+
+  it.each(WAIT_NAMES)('an approval after 9 s wins against %s of 10 s', (wait) =>
+    withFlow(WAITS[wait], async (setup) => {
+      const { result } = await approve(setup, { delay, afterMs: 9_000, ...senderFor(wait) })
+      expect(result).toBe('approved')
+    }),
+  )
+
+  it.each([
+    ['loses if it came after that date', 51_000, 'expired'],
+    ['wins if it came before that date', 9_000, 'approved'],
+  ])('an approval for a wait that is reached after its date %s', (_, afterMs, expected) => {
+    const handler: Handler = async (ctx) => {
+      const due = new Date(ctx.nowMs + 10_000)
+      await ctx.sleep('prepare', '5s')
+      await ctx.step('ask', () => {})
+      return verdictOf(await ctx.waitForSignal('approve', { timeout: due }))
+    }
+    return withFlow(handler, async (setup) => {
+      const { result } = await approve(setup, { delay, afterMs })
+      expect(result).toBe(expected)
+    })
+  })
+})
+
+it('an approval that comes two seconds late can still win', () =>
+  withFlow(WAITS['a timeout'], async (setup) => {
+    const { result } = await approve(setup, { delay: DELAYS['no worker'], afterMs: 12_000 })
+    expect(result).toBe('approved')
+  }))
+
+it('a late approval loses after a takeover', () => {
+  const delay: Delay = async (setup) => {
+    const resume = await DELAYS['a pause'](setup)
+    await setup.addOwner()
+    await setup.hosts[0]!.close()
+    return resume
+  }
+  return withFlow(WAITS['a timeout'], async (setup) => {
+    const { result } = await approve(setup, { delay, afterMs: 51_000 })
+    expect(result).toBe('expired')
+  })
+})
+
+it('a late signal does not overtake the result of the last step', () => {
+  let sleep = async () => {}
+  const ship = task('ship', () => sleep())
+  const handler: Handler = (ctx) =>
+    ctx.race(
+      () => ctx.run(ship).then(() => 'shipped'),
+      () => ctx.waitForSignal('approve').then(() => 'stopped'),
+    )
+  const check = async (setup: Setup) => {
+    sleep = () => setup.cluster.clock.sleep('5s')
+    const { result } = await approve(setup, { delay: DELAYS['a backlog'], afterMs: 51_000 })
+    expect(result).toBe('shipped')
+  }
+  return withFlow(handler, check, { modules: [ship] })
+})
+
+describe('a signal that comes just too late', () => {
+  const collect: Handler = async (ctx) => {
+    const items: unknown[] = []
+    ctx.onSignal('add', (item) => items.push(item))
+    await ctx.sleep('collect', timeout)
+    return items
+  }
+
+  async function addTwice(setup: Setup): Promise<Run> {
+    const { app, cluster } = setup
+    const run = await app.start('flow')
+    await cluster.clock.sleep('1s')
+    const release = await DELAYS['no worker'](setup)
+    await cluster.clock.sleep('11s')
+    await run.signal('add', 'close call')
+    await cluster.clock.sleep('40s')
+    await run.signal('add', 'late')
+    await release()
+    await cluster.clock.sleep('5s')
+    return run
+  }
+
+  it('takes no later one along', () =>
+    withFlow(collect, async (setup) => {
+      const run = await addTwice(setup)
+      expect(await run.result()).toEqual(['close call'])
+    }))
+
+  it('is stored as 0.7.0 expects, until the upgrade is finalized', () =>
+    withFlow(collect, async (setup) => {
+      await useFirstFormat(setup)
+      const commits = await commitsOf(setup, (await addTwice(setup)).id)
+      expect(commits).toContain('signalsOffered')
+      expect(commits).not.toContain('"until"')
+    }))
+})
+
+it('a wait for a past date is stored as 0.7.0 expects, until the upgrade is finalized', () =>
+  withFlow(
+    (ctx) => ctx.sleep('overdue', new Date(0)),
+    async (setup) => {
+      await useFirstFormat(setup)
+      const run = await setup.app.start('flow')
+      await run.result()
+      const commits = await commitsOf(setup, run.id)
+      expect(commits).toContain('notBefore')
+      expect(commits).not.toContain('hasPastDate')
+    },
+  ))
+
+describe('a graph in a paused app', () => {
+  const decide = task('decide', (_, isApproved: unknown, _other: null) => verdictOf(isApproved))
+  const claim = graph('claim', { shards: 1 }, (w) =>
+    w.run(decide, w.optional(w.waitForSignal('approve', { timeout })), null),
+  )
+
+  it('rejects a signal that comes long after its timeout', () => {
+    const check = async (setup: Setup) => {
+      const run = await setup.app.start(claim)
+      const resume = await DELAYS['a pause'](setup)
+      await setup.cluster.clock.sleep('51s')
+      await expect(run.signal('approve', true)).rejects.toMatchObject({ code: 'EXPIRED' })
+      await resume()
+      expect(await run.result()).toBe('expired')
+    }
+    return withFlow(WAITS['a timeout'], check, { modules: [claim, decide] })
+  })
+})
