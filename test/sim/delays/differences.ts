@@ -47,7 +47,7 @@ const DIFFERENCES: Readonly<Record<string, Difference>> = {
   'Unknown outcomes': {
     hide: (outcome, { hasMoved }) => ({
       ...outcome,
-      compensations: outcome.compensations.filter((each) => !(hasMoved && each.startsWith('absent '))),
+      compensations: outcome.compensations.map((each) => (hasMoved ? each.replace(/ unknown$/, ' failed') : each)),
     }),
   },
 }

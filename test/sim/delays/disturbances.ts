@@ -28,7 +28,6 @@ export const TINY_BUDGETS: Partial<Record<AppLimitName, readonly number[]>> = {
   reportsMax: [2],
   inlineWaitersMax: [2],
   bufferedIndexEntriesMax: [2],
-  outboxWindowMax: [1],
   commitRowsMax: [4],
   alarmsMax: [0, 3],
   timerPageEntries: [1],

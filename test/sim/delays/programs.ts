@@ -79,8 +79,12 @@ class Generator {
     }
   }
 
+  get #failure(): Work['declines'] {
+    return this.#workflow === 'repairable' ? 'once' : 'always'
+  }
+
   #program(): Program {
-    const declines = this.#workflow === 'repairable' ? 'once' : 'always'
+    const declines = this.#failure
     const features = { declines, hasChildren: true, hasLimits: true, hasLargeResults: false, checkRatio: 0.1 } as const
     let program = randomProgram(this.#random, features)
     while (JSON.stringify(program).length > 1_500) program = randomProgram(this.#random, features)
@@ -143,8 +147,9 @@ class Generator {
     const type = given.type === 'child' && mayBeCleanup ? 'task' : given.type
     const hasBody = type === 'step' || type === 'task' || type === 'check'
     const mayFail = hasBody && isSequential && !(hasFinalizer && this.#workflow === 'repairable')
+    const declines = mayFail && this.#random.chance(0.35) ? this.#failure : 'never'
     const isLimited = hasBody && this.#random.chance(0.4)
-    const work: Work = { ...given, type, declines: mayFail ? given.declines : 'never', ...(isLimited && { isLimited }) }
+    const work: Work = { ...given, type, declines, ...(isLimited && { isLimited }) }
     if (isSequential) this.#sequentialIds.push(work.id)
     if (isSequential && (hasBody || type === 'child')) this.#gates.push({ work, place })
     return work

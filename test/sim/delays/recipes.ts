@@ -4,7 +4,6 @@ import * as recipes from '../../../docs/snippets/workflows/recipes.js'
 import { review, tally } from '../../../docs/snippets/workflows/tickets.js'
 import type { TaskContext, WorkflowContext } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import type { Outside } from './outside.js'
 import {
   type Action,
   type Cue,
@@ -13,6 +12,7 @@ import {
   lateCue,
   type Message,
   type Point,
+  type Setting,
 } from './scenario.js'
 
 interface Recipe extends Partial<Pick<FunctionScenario, 'input' | 'racesTimer'>> {
@@ -110,12 +110,12 @@ export function randomRecipeScenario(random: SeededRandom): FunctionScenario {
     script: random.pick(scripts),
     racesTimer,
     input,
-    body: (ctx, given, { outside }) => handler(contextForRecipe(ctx, outside), given),
+    body: (ctx, given, setting) => handler(contextForRecipe(ctx, setting), given),
   }
 }
 
-/** Shortens the waits of a recipe, and records its steps. */
-function contextForRecipe(ctx: WorkflowContext<unknown>, outside: Outside): object {
+/** Shortens the waits of a recipe, records its steps, and gives them a limit, so that they can wait in a queue. */
+function contextForRecipe(ctx: WorkflowContext<unknown>, { code, outside }: Setting): object {
   const shorten = (options: { timeout?: unknown } = {}) => {
     outside.onProgress()
     return (typeof options.timeout === 'string' ? { ...options, timeout: DEADLINE_MS } : options) as object
@@ -126,11 +126,12 @@ function contextForRecipe(ctx: WorkflowContext<unknown>, outside: Outside): obje
     condition: (predicate: () => boolean, options?: object) => ctx.condition(predicate, shorten(options)),
     step(name: string, ...rest: unknown[]) {
       const body = rest.at(-1) as (step: TaskContext) => unknown
-      return ctx.step(name, rest.length > 1 ? (rest[0] as object) : {}, async (step) => {
+      const options = { ...(rest.length > 1 && (rest[0] as object)), limit: code.limits.pool }
+      return ctx.step(name, options, async (step) => {
         const result = await body(step)
         // These recipes return what they have sent. The others return counts of a log that all runs share, or random ids.
         const isComparable = typeof result === 'string' && name !== 'ask'
-        await outside.work(step, { site: isComparable ? result : name, durationMs: 50 })
+        await outside.work(step, { site: isComparable ? result : name, durationMs: 50, limits: ['pool'] })
         return result
       })
     },
