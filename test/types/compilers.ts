@@ -18,6 +18,9 @@ const COMPILER_OPTIONS = {
   skipLibCheck: true,
   types: ['node'],
   paths: {
+    holdfast: ['../src/client/index.d.ts'],
+    'holdfast/tables': ['../src/client/tables/index.d.ts'],
+    'holdfast/react': ['../src/browser/react.d.ts'],
     'holdfast/app': ['../src/app/index.d.ts'],
     'holdfast/browser': ['../src/browser/index.d.ts'],
     'holdfast-server/testing': ['../src/testing/index.d.ts'],

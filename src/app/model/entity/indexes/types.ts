@@ -37,11 +37,13 @@ export type IncludedPath<T, Depth extends unknown[] = []> = Depth['length'] exte
       }[keyof T & string]
 
 /** The type at a path of a `T`. */
-export type ValueAt<T, Path> =
+export type ValueAt<T, Path, MayCross = true> =
   T extends Collection<infer Item>
-    ? ValueAt<Item, Path>
+    ? MayCross extends true
+      ? ValueAt<Item, Path, false>
+      : undefined
     : Path extends `${infer Name extends keyof T & string}.${infer Rest}`
-      ? ValueAt<T[Name], Rest>
+      ? ValueAt<T[Name], Rest, MayCross>
       : Path extends keyof T
         ? T[Path]
         : undefined

@@ -1,0 +1,45 @@
+import { beforeAll, describe, expect, it } from 'vitest'
+import { COMPILERS, compile, errorsIn } from './compilers.js'
+import { programWith, SAMPLES } from './recursive.js'
+
+const PRELUDE = `import type { Immutable } from 'holdfast/app'
+  import type { IndexRow } from '../src/app/model/entity/indexes/types.js'
+  type Json = string | number | Json[] | { [key: string]: Json }
+  type Box = { n: number }
+  type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false`
+
+const SHAPES = [
+  ['Immutable<Box[]>', 'readonly { readonly n: number }[]'],
+  ['Immutable<[]>', 'readonly []'],
+  ['Immutable<[string, Box]>', 'readonly [string, { readonly n: number }]'],
+  ['Immutable<[string?]>', 'readonly [string?]'],
+  ['Immutable<[string, ...Box[]]>', 'readonly [string, ...{ readonly n: number }[]]'],
+  ['Immutable<[...number[], string]>', 'readonly [...number[], string]'],
+  ['Immutable<[[number, Box[]]]>', 'readonly [readonly [number, readonly { readonly n: number }[]]]'],
+  ['Immutable<[number, number][]>', 'readonly (readonly [number, number])[]'],
+  ['Extract<Immutable<Json>, readonly unknown[]>', 'readonly Immutable<Json>[]'],
+  ["IndexRow<{ meta: Json }, { on: []; include: ['meta.a.b'] }>['meta.a.b']", 'Json | undefined'],
+] as const
+
+const CASES = [
+  ...Object.entries(SAMPLES).map(([name, sample]) => ({
+    title: `every part of the API accepts ${name}`,
+    program: programWith(sample),
+  })),
+  ...SHAPES.map(([type, expected]) => ({
+    title: `${type} is ${expected}`,
+    program: `${PRELUDE}\nexport const isSame: Same<${type}, ${expected}> = true`,
+  })),
+].map((each, at) => ({ ...each, file: `case-${at}.ts` }))
+
+describe.each(COMPILERS)('with $compiler', ({ tsc }) => {
+  let errors: string[]
+
+  beforeAll(() => {
+    errors = errorsIn(compile(tsc, Object.fromEntries(CASES.map(({ file, program }) => [file, program]))))
+  }, 120_000)
+
+  it.for(CASES.map(({ title, file }) => [title, file] as const))('%s', ([, file]) => {
+    expect(errors.filter((error) => error.startsWith(file) || !error.startsWith('case-'))).toEqual([])
+  })
+})
