@@ -4,7 +4,8 @@ import { type Message, model } from './model.js'
 import { needsApproval, ToolCall, tools } from './tools.js'
 
 const provider = limit('provider', { rate: { count: 5, per: '1s' } })
-const perTenant = limit('per-tenant', { concurrency: 2, perKey: true })
+/** The rate bounds what one tenant can cost, and the concurrency leaves the provider's quota to the others. */
+const perTenant = limit('per-tenant', { concurrency: 2, rate: { count: 300, per: '1h' }, perKey: true })
 
 export interface TurnInput {
   readonly user: string

@@ -10,6 +10,8 @@ const isOtherStaff = ({ caller, id }: HttpAccess) => isStaff(caller) && !id.star
 
 export default defineApp({
   authenticate,
+  // The keys of the sessions. A deploy checks that the app's user may use them.
+  permissions: ['read:["agent",*]', 'write:["agent",*]'],
   queryParameters: ['user'],
   expose: [
     expose(Conversation, { commands: ['say'], views: ['chat'], authorize: ({ caller, id }) => caller === id }),
@@ -19,10 +21,10 @@ export default defineApp({
     expose(turn, { signals: ['approve'], authorize: isOtherStaff, sharedWith: isOtherStaff }),
   ],
   assets: new URL('page', import.meta.url),
-  fetch(request) {
+  fetch(request, context) {
     const { method } = request
     const { pathname } = new URL(request.url)
-    if (method === 'POST' && pathname === '/login') return logIn(request)
+    if (method === 'POST' && pathname === '/login') return logIn(request, context)
     // Visitors of a deployed agent must not be able to kill its hosts. The page shows its button only if a GET succeeds.
     if (!isDevelopment || pathname !== '/kill-host') return new Response('Not found', { status: 404 })
     // The delay lets the response leave, or else the browser might repeat the request at the next host.

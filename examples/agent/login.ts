@@ -1,30 +1,51 @@
-// Guest logins. A guest's name is derived from a random cookie, so nobody else can claim it.
+// Guest logins. A session is a key in the store, so a cookie that was made up belongs to nobody.
 import { hash, randomBytes } from 'node:crypto'
+import type { FetchContext, RequestContext } from 'holdfast/app'
 
-const COOKIE_SECONDS = 30 * 24 * 3_600
+const SESSION_SECONDS = 30 * 24 * 3_600
+/** How many new guests one address may bring in an hour. It leaves room for an office or a classroom. */
+const GUESTS_MAX = 100
 
 /** True only under `holdfast dev`. */
 export const isDevelopment = process.env.NODE_ENV === 'development'
 
-/** All guests are one tenant, so that together they cannot exceed one tenant's limit of model calls. */
-const guestName = (token: string) => `${hash('sha256', token).slice(0, 24)}@guests`
+/** Only a hash of the token is stored, so that a backup lets nobody log in. */
+const sessionKey = (token: string) => ['agent', 'session', hash('sha256', token)]
 
 /** No guest is staff. Until your own login names some, approve refunds in the console or with the CLI. */
 export const isStaff = (user: string | null) => user?.endsWith('@staff') === true
 
-export function authenticate({ url, headers }: Request): string | null {
+export async function authenticate({ url, headers }: Request, { db }: RequestContext): Promise<string | null> {
   // While you develop, `?user=bob@acme` makes you Bob.
   if (isDevelopment) return new URL(url).searchParams.get('user') ?? 'ann@acme'
   const token = /(?:^|; )agent=([\w-]+)/.exec(headers.get('cookie') ?? '')?.[1]
-  return token === undefined ? null : guestName(token)
+  if (token === undefined) return null
+  return (await db.get<string>(sessionKey(token))) ?? null
 }
 
 /** Tells the page who its visitor is. A new visitor gets a cookie. */
-export function logIn(request: Request): Response {
-  const user = authenticate(request)
-  if (user !== null) return Response.json({ user })
+export async function logIn(request: Request, context: FetchContext): Promise<Response> {
+  const known = await context.authenticate()
+  if (known !== null) return Response.json({ user: known })
+
+  // The guests who first came from one address are one tenant. So more cookies buy no more calls of the model.
+  const { db, address } = context
+  const tenant = `guests-${hash('sha256', networkOf(address)).slice(0, 12)}`
+  const guests = await db.increment(['agent', 'new-guests', tenant], 1, { ttl: '1h' })
+  if (guests > GUESTS_MAX)
+    return Response.json({ message: 'Too many guests have come from your network. Try again later.' }, { status: 429 })
+
+  const user = `${randomBytes(12).toString('hex')}@${tenant}`
   const token = randomBytes(32).toString('base64url')
+  await db.put(sessionKey(token), user, { ttl: `${SESSION_SECONDS}s` })
   const secure = request.headers.get('origin')?.startsWith('https:') ? '; Secure' : ''
-  const cookie = `agent=${token}; Max-Age=${COOKIE_SECONDS}; Path=/; HttpOnly; SameSite=Lax${secure}`
-  return Response.json({ user: guestName(token) }, { headers: { 'Set-Cookie': cookie } })
+  const cookie = `agent=${token}; Max-Age=${SESSION_SECONDS}; Path=/; HttpOnly; SameSite=Lax${secure}`
+  return Response.json({ user }, { headers: { 'Set-Cookie': cookie } })
+}
+
+/** Names what counts as one address. A client of IPv6 can use every address that begins with the same four groups. */
+function networkOf(address: string | null): string {
+  if (address === null) return 'unknown'
+  const zeros = ':0'.repeat(9 - address.split(':').length)
+  return address.replace('::', `${zeros}:`).split(':').slice(0, 4).join(':')
 }

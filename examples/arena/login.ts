@@ -5,6 +5,8 @@ import { type FetchContext, RejectedError } from 'holdfast/app'
 import { Lobby } from './lobby.js'
 
 const SESSION_SECONDS = 30 * 24 * 3_600
+/** How many new guests one address may bring in an hour. It leaves room for an office or a school. */
+const GUESTS_MAX = 200
 const NAME = /^[\p{L}\p{N} _-]{1,12}$/u
 
 const db = await connect()
@@ -27,9 +29,13 @@ export function loginRoutes(request: Request, context: FetchContext): Promise<Re
   return new Response('Not found', { status: 404 })
 }
 
-async function logIn(request: Request, { app }: FetchContext): Promise<Response> {
+async function logIn(request: Request, { app, address }: FetchContext): Promise<Response> {
   const name = (await request.text()).trim()
   if (!NAME.test(name)) return new Response('Choose a name of 1 to 12 letters or digits.', { status: 400 })
+  // Each guest is stored for a month, and takes a seat in the lobby.
+  const guests = await db.increment(['arena', 'new-guests', networkOf(address)], 1, { ttl: '1h' })
+  if (guests > GUESTS_MAX)
+    return new Response('Too many guests have come from your network. Try again later.', { status: 429 })
   // The number keeps a guest from taking over the points of another who chose the same name.
   const player = `${name}#${await db.increment(['arena', 'guests'])}`
   const token = randomBytes(32).toString('base64url')
@@ -47,4 +53,11 @@ function setCookie({ headers }: Request, token: string, seconds: number): Respon
   const secure = headers.get('origin')?.startsWith('https:') ? '; Secure' : ''
   const cookie = `arena=${token}; Max-Age=${seconds}; Path=/; HttpOnly; SameSite=Lax${secure}`
   return new Response(null, { status: 204, headers: { 'Set-Cookie': cookie } })
+}
+
+/** Names what counts as one address. A client of IPv6 can use every address that begins with the same four groups. */
+function networkOf(address: string | null): string {
+  if (address === null) return 'unknown'
+  const zeros = ':0'.repeat(9 - address.split(':').length)
+  return address.replace('::', `${zeros}:`).split(':').slice(0, 4).join(':')
 }

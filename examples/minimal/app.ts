@@ -15,7 +15,7 @@ export const Counter = entity(
     },
   },
   {
-    schemas: { add: [z.int().positive()] },
+    schemas: { add: [z.int().positive().max(1_000)] },
     commands: {
       add(ctx, amount: number) {
         ctx.emit('added', amount)
@@ -29,7 +29,8 @@ export const Counter = entity(
 export default defineApp({
   // There is no login: everybody is admitted as an anonymous visitor.
   authenticate: () => null,
-  // Pages can use only what is listed here. For one counter per user, write authorize: ({ caller, id }) => caller === id.
-  expose: [expose(Counter, { commands: ['add'], views: ['count'], authorize: 'everybody' })],
+  // Pages can use only what is listed here. Any other id would let a visitor create counters without end.
+  // For one counter per user, write authorize: ({ caller, id }) => caller === id.
+  expose: [expose(Counter, { commands: ['add'], views: ['count'], authorize: ({ id }) => id === 'clicks' })],
   assets: new URL('page', import.meta.url),
 })

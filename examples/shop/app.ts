@@ -10,6 +10,7 @@ export { Account } from './account.js'
 export { Cart } from './cart.js'
 export { checkout, undoOrder } from './checkout.js'
 export { eraseCustomer } from './erase.js'
+export { Quota } from './quota.js'
 export { bookLabel, cancelLabel, recallParcel, shipParcel } from './shipping.js'
 export { Stock } from './stock.js'
 

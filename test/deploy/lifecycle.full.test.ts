@@ -135,6 +135,8 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
         'import { Stock }': "import { charge } from './payments.js'\nimport { Stock }",
         '// A cancel can': 'await ctx.run(charge, order.address)\n// A cancel can',
       })
+      // All customers come from one address, and two of them will buy without a pause.
+      machine.edit('shop/quota.ts', { 'USES_MAX = 60': 'USES_MAX = 60_000' })
       machine.edit('shop/carrier.ts', {
         'import { hash }': "import { callProvider } from './payments.js'\nimport { hash }",
         'return hash(': "await callProvider({ kind: 'label', idempotencyKey: reference, address })\nreturn hash(",

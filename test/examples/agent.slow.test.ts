@@ -87,6 +87,21 @@ describe('the support agent', () => {
     })
   })
 
+  it('calls the model 300 times an hour for one tenant, and answers another meanwhile', async () => {
+    const { cluster, conversationOf, until } = await start()
+    const reply = vi.spyOn(model, 'reply').mockResolvedValue({ role: 'assistant', text: 'Hello', calls: [] })
+    const askAndWait = async () => {
+      await Promise.all(Array.from({ length: 320 }, (_, n) => conversationOf(`${n}@flood`).say('Hello')))
+      await cluster.clock.sleep('2m')
+      expect(reply).toHaveBeenCalledTimes(300)
+
+      await conversationOf('ann@acme').say('Hello')
+      await until('ann@acme', 'is done')
+      expect(reply).toHaveBeenCalledTimes(301)
+    }
+    await cluster.run(askAndWait, { timeout: '130s' })
+  })
+
   it('calls the model five times a second in all, and twice at once for a tenant', async () => {
     const { cluster, conversationOf, until } = await start()
     const calls: { tenant: string; startMs: number; endMs: number }[] = []

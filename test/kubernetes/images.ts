@@ -38,13 +38,14 @@ export async function prepareImages(folder: string): Promise<void> {
   rmSync(scratch, { recursive: true })
 }
 
-/** The minimal template, with a route that tells visitors their address. */
+/** The minimal template, with any number of counters, and a route that tells visitors their address. */
 async function createProject(project: string): Promise<void> {
   await outputOf(process.execPath, holdfast, 'new', project)
   await outputOf('npm', 'install', '--prefer-offline', '--no-audit', '--prefix', project, 'prom-client')
   const file = join(project, 'app.ts')
   const route = 'fetch: (_, { address }) => new Response(address),'
-  writeFileSync(file, replaceIn(readFileSync(file, 'utf8'), { '  assets:': `  ${route}\n  assets:` }))
+  const edits = { '  assets:': `  ${route}\n  assets:`, "({ id }) => id === 'clicks'": "'everybody'" }
+  writeFileSync(file, replaceIn(readFileSync(file, 'utf8'), edits))
 }
 
 /** Each pod has a process that only keeps its namespaces. */

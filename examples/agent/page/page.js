@@ -1,9 +1,13 @@
 // The page keeps nothing that a reload could lose. It draws the conversation, and the open turn's output and question.
 import { connect } from '/-/client.js'
 
-const login = await fetch(`/login${location.search}`, { method: 'POST' })
-const { user } = await login.json()
 const $ = (id) => document.getElementById(id)
+const login = await fetch(`/login${location.search}`, { method: 'POST' })
+const { user, message } = await login.json()
+if (!login.ok) {
+  showError({ message })
+  throw new Error(message)
+}
 const client = connect(`/${location.search}`, { timeout: '1m' })
 const conversation = client.entity('conversation', user)
 /** Under `npm start`, the page can play the staff too. A deployed agent ignores `?user=`, and would refuse the answer. */

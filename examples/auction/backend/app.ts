@@ -4,9 +4,11 @@ import { tenantOf } from '../lib/ids'
 import { Auction, wordsOf } from './auction'
 import { authenticate, loginRoutes, ORIGINS, readSecret } from './login'
 import { logins } from './login-store'
+import { chargeQuota } from './quota'
 
 export { eraseUser } from './erase-user'
 export { payment } from './payment'
+export { Quota } from './quota'
 export { Auction }
 
 const isLoggedIn = ({ caller }: HttpAccess) => caller !== null
@@ -27,7 +29,12 @@ export default defineApp({
     expose(Auction, {
       commands: ['bid', 'pay'],
       views: ['page'],
-      authorize: ({ caller, id }) => caller !== null && tenantOf(caller) === tenantOf(id),
+      async authorize({ app, address, caller, id, name }) {
+        if (caller === null || tenantOf(caller) !== tenantOf(id)) return false
+        // The provider charges for declined cards too, and thieves would try stolen ones by the thousand.
+        if (name === 'pay') await chargeQuota(app, address)
+        return true
+      },
     }),
     exposeList(Auction, 'ending', {
       prefix: ({ caller }) => [tenantOf(caller), 'open'],

@@ -92,10 +92,10 @@ export async function loginRoutes(request: Request, context: FetchContext): Prom
   return auth.handler(new Request(request.url, { method: 'POST', headers, body: await request.text() }))
 }
 
-export type Visitor = { user: string; invitation: string } | null
+export type Visitor = { user: string; invitation: string; address: string | null } | null
 
-async function describeVisitor({ db, authenticate: identify }: FetchContext): Promise<Response> {
+async function describeVisitor({ db, address, authenticate: identify }: FetchContext): Promise<Response> {
   const user = await identify()
-  const visitor: Visitor = user === null ? null : { user, invitation: await invitationTo(db, user) }
+  const visitor: Visitor = user === null ? null : { user, invitation: await invitationTo(db, user), address }
   return Response.json(visitor, { headers: { 'Cache-Control': 'no-store' } })
 }

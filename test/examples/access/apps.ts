@@ -43,8 +43,8 @@ const AT_TENANT: Callers = { victim: 'ann-1@acme', 'another user': 'bob-2@acme',
 const PEN = { sku: 'pen', quantity: 1 }
 
 async function prepareCounter(app: App) {
-  await app.entity('counter', 'visits').add!(1)
-  return { counter: 'visits' }
+  await app.entity('counter', 'clicks').add!(1)
+  return { counter: 'clicks' }
 }
 
 async function prepareCart(app: App, victim: string) {

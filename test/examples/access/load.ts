@@ -14,6 +14,8 @@ import { root } from '../../conventions/project.js'
 export interface LoadedApp {
   readonly exposures: readonly Exposure[]
   readonly exported: readonly object[]
+  /** All exports, by name. */
+  readonly module: Readonly<Record<string, unknown>>
   /** The argument of `defineApp`, or null if the example cannot be deployed. */
   readonly config: AppConfig | null
   readonly authenticate: AppConfig['authenticate']
@@ -51,6 +53,12 @@ const STAND_INS: Readonly<Record<string, string>> = {
   'better-auth/minimal': 'export const betterAuth = () => ({ api: { getSession: async () => null } })',
   'better-auth/adapters': 'export const createAdapterFactory = () => null',
   'better-auth/api': 'export const APIError = Error',
+  // A test calls a server action of Next.js inside `run` of this storage, with the headers of its request.
+  'next/headers': `
+    import { AsyncLocalStorage } from 'node:async_hooks'
+    const requests = (globalThis[Symbol.for('holdfast.test.nextRequests')] = new AsyncLocalStorage())
+    export const headers = async () => requests.getStore()`,
+  'next/navigation': 'export const redirect = () => {}',
 }
 
 /** Writes the bundle into `folder`, which must lie in the checkout, so that its imports of packages resolve. */
@@ -61,11 +69,14 @@ export async function loadExample(entry: string, { db, folder }: { db: Holdfast;
     input: 'main',
     platform: 'node',
     tsconfig: false,
+    // A server action begins with 'use server', which means nothing here.
+    onLog: (level, log, print) => (log.code === 'MODULE_LEVEL_DIRECTIVE' ? undefined : print(level, log)),
     plugins: [
       {
         name: 'stand-ins',
         resolveId(id) {
           if (Object.hasOwn(sources, id)) return STAND_IN + id
+          if (id.startsWith('@/')) return join(root, 'examples/auction', `${id.slice('@/'.length)}.ts`)
           return /^[./]/.test(id) ? null : { id: id.replace(REAL, ''), external: true }
         },
         load: (id) => (id.startsWith(STAND_IN) ? sources[id.slice(STAND_IN.length)] : null),
@@ -83,6 +94,7 @@ export async function loadExample(entry: string, { db, folder }: { db: Holdfast;
   const config = isAppConfig(module.default) ? module.default : null
   return {
     exposures: recording.exposures,
+    module,
     exported: Object.values(module).filter(isRunnable),
     config,
     authenticate: config?.authenticate ?? recording.authenticate,

@@ -91,8 +91,8 @@ interface Site {
 
 const SITES: Record<OpenTemplate, Site> = {
   minimal: {
-    view: () => ({ type: 'counter', id: 'visits', name: 'count' }),
-    command: () => ({ type: 'counter', id: 'visits', name: 'add', args: '[1]' }),
+    view: () => ({ type: 'counter', id: 'clicks', name: 'count' }),
+    command: () => ({ type: 'counter', id: 'clicks', name: 'add', args: '[1]' }),
   },
   agent: {
     login: () => ['/login', ''],
