@@ -64,12 +64,12 @@ it('passes a large argument to a subprocess, and a large result back', async () 
   expect(await app.invoke(tasks.double, 'x'.repeat(1_500_000))).toHaveLength(3_000_000)
 })
 
-it('passes on the output of a subprocess, and rejects a bad chunk there', async () => {
+it('passes on the output of a subprocess, and rejects a bad chunk there, without a retry', async () => {
   await expect(probe('stream')).rejects.toThrow('the chunk takes')
   const events = []
   for await (const event of app.getRun(tasks.probe, 'stream').output())
     events.push('chunk' in event ? event.chunk : event.type)
-  expect(events).toEqual(['a', { b: 1 }, 'reset', 'a', { b: 1 }])
+  expect(events).toEqual(['a', { b: 1 }])
 })
 
 it.each([

@@ -12,6 +12,7 @@ import { describeFailure } from '../../model/workflow/errors/failure.js'
 import { rebuildError } from '../../model/workflow/errors/rebuild-error.js'
 import type { StepKeys } from '../../model/workflow/state/causes.js'
 import { UnstorableResultError } from '../../runtime/base/isolation.js'
+import { isChunkError, markAsChunkError } from '../../runtime/worker/chunk-encoder.js'
 
 /**
  * A subprocess receives over IPC, but sends by blocking writes to this descriptor. Its heartbeats and logs therefore
@@ -74,14 +75,17 @@ const ERROR_CLASSES = [NonRetryableError, SkipBranch, RetryAfter, UnstorableResu
 interface PackedError extends TaskFailure {
   /** The position of the error's class in `ERROR_CLASSES`, or -1 for any other class. */
   readonly classIndex?: number
+  /** The error, or one of its causes, is the refusal of a chunk. */
+  readonly isOfChunk?: boolean
 }
 
 export function packError(error: unknown): PackedError {
   const classIndex = ERROR_CLASSES.findIndex((type) => error instanceof type)
-  return { ...describeFailure(error), classIndex }
+  return { ...describeFailure(error), classIndex, isOfChunk: isChunkError(error) }
 }
 
-export function unpackError({ classIndex = -1, ...failure }: PackedError): Error {
+export function unpackError({ classIndex = -1, isOfChunk, ...failure }: PackedError): Error {
   const error = rebuildError(failure)
+  if (isOfChunk) markAsChunkError(error)
   return Object.setPrototypeOf(error, (ERROR_CLASSES[classIndex] ?? Error).prototype)
 }

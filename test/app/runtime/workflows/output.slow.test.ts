@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { type OutputEvent, type Run, task, workflow } from '../../../../src/app/index.js'
+import { type OutputEvent, type Run, type TaskContext, task, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
-import { PRODUCTION, withHost } from './fixtures.js'
+import { PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 const readAll = (run: Run, after?: string) => take(Number.POSITIVE_INFINITY, run.output({ after }))
 const shown = (events: readonly OutputEvent[]) =>
@@ -100,4 +100,71 @@ describe('across rounds', () => {
       expect(await errorOf(readAll(run, events[0]!.position))).toMatch(/^COMPACTED/)
       expect(await storedRows(cluster)).toHaveLength(3)
     }))
+})
+
+describe.each(['an inline step', 'a task'])('%s that fails', (kind) => {
+  type Handler = (step: TaskContext) => unknown
+
+  /** Returns how often the handler was called, and what the function has caught. */
+  async function outcomeOf(handler: Handler, limits = {}) {
+    let calls = 0
+    const counted: Handler = (step) => {
+      calls++
+      return handler(step)
+    }
+    const answer = task('answer', counted)
+    const chat = workflow('chat', { shards: 1 }, async (ctx) => {
+      try {
+        await (kind === 'a task' ? ctx.run(answer) : ctx.step('answer', counted))
+        return 'nothing'
+      } catch (error) {
+        return (error as Error).message
+      }
+    })
+    let caught = ''
+    const body = async ({ app }: Scenario) => {
+      caught = await app.invoke(chat, undefined, { timeout: '10m' })
+    }
+    await withHost([chat, answer], body, { limits })
+    return { calls, caught }
+  }
+
+  const writing = (chunk: unknown) => (step: TaskContext) => step.write(chunk)
+  const writeWithoutEnd: Handler = ({ write }) => {
+    for (;;) write('x'.repeat(60_000))
+  }
+  const afterBadChunk = (toError: (cause: unknown) => Error) => (step: TaskContext) => {
+    try {
+      step.write('x'.repeat(70_000))
+    } catch (error) {
+      throw toError(error)
+    }
+  }
+  const cycle: unknown[] = []
+  cycle.push(cycle)
+
+  it.each<[string, Handler, string]>([
+    ['a chunk over 64 KiB', writing('x'.repeat(70_000)), 'split it'],
+    ['half an emoji', writing('😀'.slice(0, 1)), 'the chunk'],
+    ['a function', writing({ call() {} }), 'the chunk'],
+    ['a cycle', writing(cycle), 'the chunk'],
+    ['over 16 MiB of output', writeWithoutEnd, 'the output of this attempt'],
+    [
+      'a bad chunk that a library reports as a cause',
+      afterBadChunk((cause) => new Error('wrapped', { cause })),
+      'wrapped',
+    ],
+  ])('because of %s is not retried', async (_, handler, message) => {
+    expect(await outcomeOf(handler)).toEqual({ calls: 1, caught: expect.stringContaining(message) })
+  })
+
+  it('for another reason, after it has caught the error of a chunk, is retried', async () => {
+    const handler = afterBadChunk(() => new Error('the provider is down'))
+    expect(await outcomeOf(handler)).toEqual({ calls: 5, caught: expect.stringContaining('the provider is down') })
+  })
+
+  it('because its host has too much unsent output is retried', async () => {
+    const outcome = await outcomeOf(writeWithoutEnd, { unsentOutputBytesMax: 100_000 })
+    expect(outcome).toEqual({ calls: 5, caught: expect.stringContaining('faster than it can be stored') })
+  })
 })

@@ -54,8 +54,9 @@ export interface TaskContext {
    * ```ts
    * const answer = task('answer', (ctx, prompt: string) => model.complete(prompt, { onToken: ctx.write }))
    * ```
-   * @throws HoldfastError `TOO_LARGE` or `INVALID_ARGUMENT` if the chunk cannot be stored, or `OVERLOADED` if 128 MiB of
-   * this host's output are waiting to be stored.
+   * @throws HoldfastError `TOO_LARGE` or `INVALID_ARGUMENT` if the chunk cannot be stored. An attempt that fails with
+   * this error, or has it as a `cause`, is not retried.
+   * @throws HoldfastError `OVERLOADED` if 128 MiB of this host's output are waiting to be stored. That is retried.
    */
   readonly write: (chunk: unknown) => void
 }
