@@ -21,6 +21,7 @@ import { healthyLink } from './simulator/world/network.js'
 import { SeededRandom } from './simulator/world/random.js'
 import { inVirtualTime, isInVirtualTime, withoutRealTimers } from './simulator/world/timer-guard.js'
 import { type VirtualClock, virtualClockOf } from './simulator/world/virtual-clock.js'
+import { describeStuckRuns } from './stuck-runs.js'
 
 /** The options of {@link simulate}. */
 export interface SimulateOptions {
@@ -90,6 +91,7 @@ export interface SimulatedCluster {
    *
    * @throws RealTimeError if `body` starts a real timer.
    * @throws Error if the timeout expires, the cluster violates a guarantee, or a callback of `clock.setTimer` throws.
+   * After a timeout, its message lists the stuck workflow runs with their errors.
    * @example
    * ```ts
    * const value = await cluster.run(() => cluster.db.get('greeting'), { timeout: '5m' })
@@ -203,6 +205,8 @@ const CHECK_EVERY_MS = 100
  * links.
  */
 const CHECK_APPS_MS = 600_000
+/** After a timeout, the search for stuck runs gets this much more virtual time. */
+const FIND_STUCK_RUNS_MS = 10_000
 /** Before the clocks jump, work in progress gets this long to reach its next wait. */
 const BEFORE_JUMP_MS = 30_000
 /** A host sets alarms up to two periods ahead, on its monotonic clock. After this time, none is left from before a jump. */
@@ -290,7 +294,8 @@ class SimulatedClusterImpl implements SimulatedCluster {
     return this.#withVirtualTime('run', async () => {
       const result = inVirtualTime(async () => body())
       result.catch(() => {})
-      await this.#drive(result, timeoutMs)
+      const hasEnded = await this.#drive(result, timeoutMs)
+      if (!hasEnded) throw await this.#timeoutError(timeoutMs)
       return await result
     })
   }
@@ -382,7 +387,9 @@ class SimulatedClusterImpl implements SimulatedCluster {
     await cluster.checkStored()
     this.#throwIfFailed()
     const checked = this.#hosts.check(this.db)
-    await this.#drive(checked, CHECK_APPS_MS)
+    const hasEnded = await this.#drive(checked, CHECK_APPS_MS)
+    if (!hasEnded)
+      throw new Error(`the check of the apps' rows has not ended within ${CHECK_APPS_MS} ms of virtual time`)
     await checked
   }
 
@@ -421,7 +428,8 @@ class SimulatedClusterImpl implements SimulatedCluster {
     this.#injector.begin()
   }
 
-  async #drive(result: Promise<unknown>, timeoutMs: number): Promise<void> {
+  /** Advances virtual time until `result` settles, and returns whether it did so in time. */
+  async #drive(result: Promise<unknown>, timeoutMs: number): Promise<boolean> {
     const cluster = this.#cluster
     let isSettled = false
     const settle = () => {
@@ -436,11 +444,30 @@ class SimulatedClusterImpl implements SimulatedCluster {
       cluster.checkNow()
       this.#throwIfFailed()
     }
-    if (isSettled) return
-    throw new Error(
-      `run has not ended within ${timeoutMs} ms of virtual time. Only the cluster and cluster.clock make progress in it: ` +
+    return isSettled
+  }
+
+  async #timeoutError(timeoutMs: number): Promise<Error> {
+    const problem = `run has not ended within ${timeoutMs} ms of virtual time`
+    const stuckRuns = await this.#findStuckRuns()
+    if (stuckRuns.length > 0) {
+      const heading = `${problem}. These workflow runs are stuck until they are retried or cancelled:`
+      return new Error([heading, ...stuckRuns].join('\n  '))
+    }
+    return new Error(
+      `${problem}. Only the cluster and cluster.clock make progress in it: ` +
         'do not wait for real timers, sockets or files, and pass long waits with cluster.skip',
     )
+  }
+
+  /** Finds none if the store does not answer, because that must not hide the timeout. */
+  async #findStuckRuns(): Promise<string[]> {
+    const apps = new Set(this.#hosts.all.map(({ options }) => options.name))
+    if (apps.size === 0) return []
+    const reading = describeStuckRuns(this.db, [...apps]).catch(() => [])
+    this.#extensionMs = 0
+    const hasEnded = await this.#drive(reading, FIND_STUCK_RUNS_MS)
+    return hasEnded ? reading : []
   }
 
   /** Returns whether the condition became false before `untilMs`. */
