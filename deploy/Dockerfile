@@ -7,6 +7,7 @@ WORKDIR /build
 COPY package.json package-lock.json tsconfig.json rolldown.config.js LICENSE ./
 COPY tools tools
 COPY assets assets
+COPY README.md ARCHITECTURE.md CHANGELOG.md SECURITY.md ./
 COPY docs docs
 COPY proto proto
 COPY src src

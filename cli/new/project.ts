@@ -3,6 +3,7 @@ import { basename, join, resolve } from 'node:path'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { serverRoot } from '../../src/common/process/server-package.js'
+import { agentsFile } from './agents.js'
 import { type HoldfastPackages, providePackages } from './packages.js'
 import { DEV_DEPENDENCIES, GITIGNORE, isTemplateEntry, projectReadme, type Template, TSCONFIG } from './templates.js'
 
@@ -72,6 +73,7 @@ function writeFiles(path: string, template: Template, packages: HoldfastPackages
   if (!existsSync(join(path, 'tsconfig.json'))) writeFileSync(join(path, 'tsconfig.json'), formatJson(TSCONFIG))
   writeFileSync(join(path, '.gitignore'), [...GITIGNORE, ...template.generated, ''].join('\n'))
   writeFileSync(join(path, 'README.md'), projectReadme(read('README.md')))
+  writeFileSync(join(path, 'AGENTS.md'), agentsFile(template))
 }
 
 function formatJson(value: unknown): string {

@@ -2,6 +2,8 @@
 export interface Template {
   readonly summary: string
   readonly folder: string
+  /** The page of the documentation that explains what the template shows. */
+  readonly guide: string
   /** The file that exports the app's definitions. */
   readonly entry: string
   /** The port on which `npm start` serves the page. */
@@ -17,27 +19,41 @@ const DEFAULTS = { entry: 'app.ts', port: 7800, scripts: { start: 'holdfast dev 
 const besideAuction = (command: string) => `holdfast dev backend/app.ts --app auction --run '${command} -H 127.0.0.1'`
 
 export const TEMPLATES = {
-  minimal: { ...DEFAULTS, summary: 'one entity, a page and a test', folder: 'examples/minimal' },
+  minimal: {
+    ...DEFAULTS,
+    summary: 'one entity, a page and a test',
+    folder: 'examples/minimal',
+    guide: 'docs/guides/entities.md',
+  },
   agent: {
     ...DEFAULTS,
     summary: 'an AI agent as a workflow function, with tools and approvals',
     folder: 'examples/agent',
+    guide: 'docs/guides/workflows.md',
   },
-  arena: { ...DEFAULTS, summary: 'a multiplayer game with matchmaking and a leaderboard', folder: 'examples/arena' },
+  arena: {
+    ...DEFAULTS,
+    summary: 'a multiplayer game with matchmaking and a leaderboard',
+    folder: 'examples/arena',
+    guide: 'docs/guides/realtime.md',
+  },
   shop: {
     ...DEFAULTS,
     summary: 'a Fastify server with tables and a checkout saga',
     folder: 'examples/shop',
+    guide: 'docs/guides/tables.md',
     scripts: { start: 'tsx main.ts' },
   },
   webhooks: {
     ...DEFAULTS,
     summary: 'a webhook service with ordered, signed deliveries and a log',
     folder: 'examples/webhooks',
+    guide: 'docs/guides/workflow-recipes.md',
   },
   auction: {
     summary: 'an auction site in Next.js, with live bids and lists, and a payment',
     folder: 'examples/auction',
+    guide: 'docs/guides/frameworks.md',
     entry: 'backend/app.ts',
     port: 3000,
     scripts: {
@@ -78,7 +94,8 @@ export function isTemplateEntry(name: string): boolean {
   return !/^\.|^node_modules$|^package-lock\.json$|\.(png|jpg)$/.test(name)
 }
 
-const INSTALLED_DOCS = 'node_modules/holdfast-server/docs'
+export const INSTALLED_SERVER = 'node_modules/holdfast-server'
+const INSTALLED_DOCS = `${INSTALLED_SERVER}/docs`
 
 /**
  * Turns an example's README into a project's. Links to the documentation lead to the installed copy. Other links to the

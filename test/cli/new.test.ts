@@ -49,6 +49,15 @@ describe.each(Object.entries(TEMPLATES))('a project from the template %s', (name
     expect(template.folder).toBe(`examples/${name}`)
   })
 
+  it('has a short AGENTS.md, which names its entry and only files that exist', () => {
+    const text = read('AGENTS.md')
+    const targets = [...text.matchAll(/\]\(([^)]+)/g)].map(([, target]) => target!)
+    expect(targets).toContain(template.entry)
+    const paths = targets.map((target) => join(folder, target).replace(/.*node_modules\/holdfast(-server)?/, root))
+    expect(paths.filter((path) => !existsSync(path))).toEqual([])
+    expect(text.split('\n').length).toBeLessThanOrEqual(36)
+  })
+
   it('has a README that needs nothing from the repository', () => {
     const readme = read('README.md')
     const targets = [...readme.matchAll(/(?:\]\(|src=")([^)"#]+)/g)].map(([, target]) => target!)

@@ -1,19 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { anchorsOf } from '../packages/links.js'
 import { codeBlocksOf, pages, readText } from './pages.js'
 import { filesUnder, root } from './project.js'
-
-/** The anchors that GitHub derives from the headings of a page. */
-function anchorsOf(page: string): string[] {
-  const prose = readFileSync(join(root, page), 'utf8').replaceAll(/```[\s\S]*?```/g, '')
-  return [...prose.matchAll(/^#+ (.*)/gm)].map(([, title]) =>
-    title!
-      .toLowerCase()
-      .replaceAll(/[^\w -]/g, '')
-      .replaceAll(' ', '-'),
-  )
-}
 
 describe('the documentation', () => {
   it('shows only excerpts of tested files in its tutorials and recipes', () => {
@@ -38,7 +28,8 @@ describe('the documentation', () => {
     const broken = pages.flatMap((page) =>
       [...readFileSync(join(root, page), 'utf8').matchAll(/\]\((?!https?:)([^)#]+\.md)?#([^)]+)/g)]
         .filter(
-          ([, file, anchor]) => !anchorsOf(file === undefined ? page : join(dirname(page), file)).includes(anchor!),
+          ([, file, anchor]) =>
+            !anchorsOf(join(root, file === undefined ? page : join(dirname(page), file))).includes(anchor!),
         )
         .map(([, file = '', anchor]) => `${page} names ${file}#${anchor}`),
     )

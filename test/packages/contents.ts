@@ -4,6 +4,7 @@ import ts from 'typescript'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { root } from '../conventions/project.js'
 import { filesLoadedBy } from '../support/loaded-files.js'
+import { deadLinksOf, linksOf, pagesIn } from './links.js'
 import { Project, projects, readPage } from './projects.js'
 
 const { sdkOnly, npm } = projects
@@ -144,6 +145,22 @@ export function contentsSuite(): void {
       expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(200_000)
     })
 
+    it("has the API reports, and keeps the index's links to whatever users need", () => {
+      const docs = join(folderOf('holdfast-server'), 'docs')
+      const reports = 'reference/api-reports'
+      expect(readdirSync(join(docs, reports))).toEqual(readdirSync(join(root, 'docs', reports)))
+      const kept = linksOf(join(docs, 'README.md'))
+      const dropped = linksOf(join(root, 'docs/README.md')).filter((link) => !kept.includes(link))
+      expect(kept).toContain('../OVERVIEW.md')
+      expect(dropped).toEqual([
+        '../README.md',
+        '../examples/cards/README.md',
+        '../CONTRIBUTING.md',
+        '../bench/README.md',
+        '../RELEASING.md',
+      ])
+    })
+
     it('has the Helm chart, with a copy of the alerts to which the checkout links', () => {
       const read = (path: string) => readFileSync(join(npm.path, 'node_modules/holdfast-server/deploy', path), 'utf8')
       expect(read('helm/holdfast/alerts.yaml')).toBe(read('monitoring/alerts.yaml'))
@@ -221,11 +238,15 @@ export function contentsSuite(): void {
       expect(declarations.filter((file) => program.getSourceFile(file) === undefined)).toEqual([])
     })
 
-    it('has a README whose links lead to files in the package', () => {
-      const readme = join(folderOf(name), 'README.md')
-      const targets = [...readFileSync(readme, 'utf8').matchAll(/\]\(([^)#]+)/g)].map(([, target]) => target!)
-      expect(targets).toContain('LICENSE')
-      expect(targets.filter((target) => !existsSync(join(dirname(readme), target)))).toEqual([])
+    it('has no link to a missing file or section, in any of its pages', () => {
+      const pages = pagesIn(folderOf(name))
+      expect(pages.flatMap(linksOf)).toContain('LICENSE')
+      expect(pages.flatMap((page) => deadLinksOf(page, folderOf(name)))).toEqual([])
+    })
+
+    it('has a README that points to the documentation before anything else', () => {
+      const [, , secondParagraph] = readFileSync(join(folderOf(name), 'README.md'), 'utf8').split('\n\n')
+      expect(secondParagraph).toContain('docs/README.md')
     })
   })
 

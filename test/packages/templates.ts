@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { TEMPLATES, type TemplateName } from '../../cli/new/templates.js'
 import { packageVersion } from '../../src/common/process/package.js'
 import { root } from '../conventions/project.js'
+import { deadLinksOf } from './links.js'
 import { Project, projects } from './projects.js'
 
 const LONG = { timeout: 120_000, interval: 200 }
@@ -63,6 +64,20 @@ export function templatesSuite(): void {
       const sources = ['holdfast', 'holdfast-server'].map((each) => packages[`node_modules/${each}`].resolved)
       expect(sources).toEqual(TARBALLS.map((each) => `file:vendor/${each}`))
     })
+
+    it.each(['README.md', 'AGENTS.md'])('has only links to installed files in its %s', (page) => {
+      const folder = join(project.path, 'my-app')
+      expect(deadLinksOf(join(folder, page), folder)).toEqual([])
+    })
+
+    // The commands are the same in every template, and the next tests run the slow ones.
+    if (name === 'minimal')
+      it('has only commands that work in its AGENTS.md', async () => {
+        const text = readFileSync(join(project.path, 'my-app/AGENTS.md'), 'utf8')
+        expect(await run(/`(grep .*?)`/.exec(text)![1]!)).toContain('docs/guides/payments.md')
+        const output = await run(/```sh\n(.*?)```/s.exec(text)![1]!)
+        expect(output).toMatch(/> tsc.*Tests +\d+ passed.*Usage: holdfast/s)
+      })
 
     it('has no type errors', async () => {
       expect(await run('npm run -s typecheck || echo failed')).toBe('')

@@ -10,6 +10,7 @@ import { internalName, SdkBundle } from './bundle-sdk.mjs'
 import { importsIn, moduleOf, packageOf, readReachable } from './imports.mjs'
 import { npm } from './install.mjs'
 import { manifestOf } from './manifest.mjs'
+import { adaptLinks, OVERVIEW } from './pack-links.mjs'
 import { SDK, SERVER } from './packages.mjs'
 
 const SHARED = '\0shared:'
@@ -46,12 +47,12 @@ export async function pack(root, destination, fields = {}) {
   ]
 }
 
-/** Lists the documentation, without the tests of its snippets and the reports that only reviewers read. */
+/** Lists the documentation, without the tests of its snippets. */
 function documentationFiles(root) {
   return readdirSync(join(root, 'docs'), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => relative(root, join(entry.parentPath, entry.name)))
-    .filter((path) => !/\.test\.ts$|\/api-reports\/|\/node_modules\/|\/\./.test(path))
+    .filter((path) => !/\.test\.ts$|\/node_modules\/|\/\./.test(path))
 }
 
 /** Lists the files and folders of the examples that `holdfast new` copies. */
@@ -137,6 +138,9 @@ function writeTarball(root, spec, { files, copied, fields }, destination) {
     // `dereference` inside a folder.
     const options = { recursive: true, dereference: true, filter: () => true }
     for (const path of [...copied, 'LICENSE']) cpSync(join(root, path), join(folder, path), options)
+    if (spec === SERVER) cpSync(join(root, 'README.md'), join(folder, OVERVIEW))
+    adaptLinks(folder)
+    // This README is written for the package, so a dead link in it is a mistake that the tests must see.
     cpSync(join(root, 'tools', 'packages', `${spec.name}.md`), join(folder, 'README.md'))
     writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
     const [command, ...args] = [...npm(), 'pack', '--loglevel=error', '--pack-destination', destination]

@@ -30,6 +30,18 @@ export const SERVER = {
   exports: { '.': 'src/server/index', './testing': 'src/testing/index' },
   programs: ['src/platform/runner/node/child/main'],
   // The Dockerfile and the Compose file build from the sources, and so work only in a checkout.
-  files: ['assets', 'cli/holdfast.mjs', 'deploy/haproxy.cfg', 'deploy/helm', 'deploy/monitoring', 'deploy/systemd'],
+  files: [
+    'assets',
+    'cli/holdfast.mjs',
+    'deploy/haproxy.cfg',
+    'deploy/helm',
+    'deploy/monitoring',
+    'deploy/systemd',
+    'ARCHITECTURE.md',
+    'CHANGELOG.md',
+    'SECURITY.md',
+    'proto/README.md',
+    'proto/holdfast',
+  ],
   optionalPeers: [],
 }
