@@ -31,6 +31,7 @@ const STATE_PER_COPY = {
   "only the host's copy makes a workflow's ctx": ['calledByContender', 'inspectorSession', 'scopeStorage'],
   'another copy would compute the same hashes again': ['occurrencesByList', 'valueHashes'],
   "only the host's copy trims logs and output": ['lastActions', 'lastTrims', 'sinceFreeze'],
+  "only the host's copy runs steps": ['chunkErrors'],
   "only the host's copy loads runs": ['stuckRuns'],
   "only the host's copy runs batches of consumers": ['probed'],
   'each copy guards the user code that it calls': [

@@ -30,6 +30,12 @@ const CASES = [
     title: `${type} is ${expected}`,
     program: `${PRELUDE}\nexport const isSame: Same<${type}, ${expected}> = true`,
   })),
+  {
+    title: 'generic code can read the items of a read-only array and tuple',
+    program: `${PRELUDE}
+      export const items = <T>(state: Immutable<{ list: T[] }>): Immutable<T>[] => [...state.list]
+      export const first = <T>(pair: Immutable<[T, string]>): Immutable<T> => pair[0]`,
+  },
 ].map((each, at) => ({ ...each, file: `case-${at}.ts` }))
 
 describe.each(COMPILERS)('with $compiler', ({ tsc }) => {
