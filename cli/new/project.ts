@@ -63,7 +63,7 @@ function writeFiles(path: string, template: Template, packages: HoldfastPackages
     name: basename(path),
     private: true,
     type: 'module',
-    engines: { node: '>=20.19' },
+    engines: { node: `>=${template.node ?? '20.19'}` },
     scripts: { ...template.scripts, test: 'vitest run', typecheck: 'tsc' },
     dependencies: { ...dependencies, holdfast: packages.sdk },
     devDependencies: { ...DEV_DEPENDENCIES, ...devDependencies, 'holdfast-server': packages.server },
@@ -72,6 +72,8 @@ function writeFiles(path: string, template: Template, packages: HoldfastPackages
   writeFileSync(join(path, 'package.json'), formatJson(manifest))
   if (!existsSync(join(path, 'tsconfig.json'))) writeFileSync(join(path, 'tsconfig.json'), formatJson(TSCONFIG))
   writeFileSync(join(path, '.gitignore'), [...GITIGNORE, ...template.generated, ''].join('\n'))
+  if (template.deployed !== undefined)
+    writeFileSync(join(path, '.holdfastignore'), template.deployed.map((pattern) => `!${pattern}\n`).join(''))
   writeFileSync(join(path, 'README.md'), projectReadme(read('README.md')))
   writeFileSync(join(path, 'AGENTS.md'), agentsFile(template))
 }

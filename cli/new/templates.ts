@@ -12,6 +12,10 @@ export interface Template {
   readonly scripts: { readonly start: string; readonly [name: string]: string }
   /** What its tools generate, for .gitignore. */
   readonly generated: readonly string[]
+  /** What a deploy needs although it is generated, for .holdfastignore. */
+  readonly deployed?: readonly string[]
+  /** The major version of Node that its packages need, if that is later than Holdfast's. */
+  readonly node?: number
 }
 
 const DEFAULTS = { entry: 'app.ts', port: 7800, scripts: { start: 'holdfast dev app.ts' }, generated: [] }
@@ -27,9 +31,22 @@ export const TEMPLATES = {
   },
   agent: {
     ...DEFAULTS,
-    summary: 'an AI agent as a workflow function, with tools and approvals',
+    summary: 'an AI agent as a workflow function, with tools and approvals, but no AI library',
     folder: 'examples/agent',
     guide: 'docs/guides/workflows.md',
+  },
+  chat: {
+    ...DEFAULTS,
+    summary: 'an assistant on the AI SDK, with React and useChat',
+    folder: 'examples/chat',
+    guide: 'docs/guides/ai-sdk.md',
+    scripts: {
+      start: "npm run -s build && holdfast dev app.ts --run 'npm run -s build -- --watch=forever'",
+      build: 'esbuild web/main.tsx --bundle --minify --format=esm --outdir=public/build --log-level=warning',
+    },
+    generated: ['public/build/'],
+    deployed: ['public/build/'],
+    node: 22,
   },
   arena: {
     ...DEFAULTS,

@@ -18,11 +18,12 @@ const TEMPLATES = [
   ['arena/app.ts', 'default'],
   ['auction/backend/app.ts', 'default'],
   ['cards/http.ts', 'httpApi'],
+  ['chat/app.ts', 'default'],
   ['shop/api.ts', 'API'],
   ['webhooks/app.ts', 'default'],
 ] as const
 
-/** Loads a template without its login, which would connect to a cluster. */
+/** Loads a template without its login, which would connect to a cluster, and without code that needs a later AI SDK. */
 async function loadExposures(file: string, exportName: string): Promise<Exposure[]> {
   // From within the checkout, the bundle finds its packages.
   const folder = await mkdtemp(join(root, 'dist', 'template-'))
@@ -34,7 +35,9 @@ async function loadExposures(file: string, exportName: string): Promise<Exposure
       tsconfig: false,
       shimMissingExports: true,
       logLevel: 'silent',
-      plugins: [{ name: 'no-login', load: (id) => (/\/login(-store)?\.ts$/.test(id) ? 'export {}' : null) }],
+      plugins: [
+        { name: 'no-login', load: (id) => (/\/(login|login-store|model-call)\.ts$/.test(id) ? 'export {}' : null) },
+      ],
       output: { file: bundle, codeSplitting: false },
     })
     return (await import(pathToFileURL(bundle).href))[exportName].expose

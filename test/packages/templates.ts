@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { TEMPLATES, type TemplateName } from '../../cli/new/templates.js'
+import { TEMPLATES, type Template, type TemplateName } from '../../cli/new/templates.js'
 import { packageVersion } from '../../src/common/process/package.js'
 import { root } from '../conventions/project.js'
 import { deadLinksOf } from './links.js'
@@ -13,13 +13,21 @@ const LONG = { timeout: 120_000, interval: 200 }
 /** frameworks.full.test.ts installs and runs the template auction. */
 type SmallTemplate = Exclude<TemplateName, 'auction'>
 const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'auction') as SmallTemplate[]
-const TITLES = { minimal: 'Counter', agent: 'Support agent', arena: 'Arena', shop: 'Desk Goods', webhooks: 'Webhooks' }
+const TITLES = {
+  minimal: 'Counter',
+  agent: 'Support agent',
+  chat: 'Assistant',
+  arena: 'Arena',
+  shop: 'Desk Goods',
+  webhooks: 'Webhooks',
+}
 const TARBALLS = ['holdfast', 'holdfast-server'].map((name) => `${name}-${packageVersion()}.tgz`)
 
 /** Each kind of installation creates a template. */
 const CREATORS: Record<SmallTemplate, () => string> = {
   minimal: () => join(projects.npm.path, 'node_modules/.bin/holdfast'),
   agent: () => join(projects.pnpm.path, 'node_modules/.bin/holdfast'),
+  chat: () => join(projects.npm.path, 'node_modules/.bin/holdfast'),
   arena: () => `npx --yes ${TARBALLS.map((name) => `-p ${join(projects.npm.path, name)}`).join(' ')} holdfast`,
   shop: () => `node ${root}/cli/holdfast.mjs`,
   webhooks: () => join(projects.npm.path, 'node_modules/.bin/holdfast'),
@@ -48,48 +56,54 @@ export function templatesSuite(): void {
     expect(output).toMatch(/Tests +2 passed/)
   })
 
-  describe.each(NAMES)('%s', (name) => {
-    let project: Project
-    const run = (command: string) => project.run(`cd my-app; ${command}`, { NO_COLOR: '1' })
+  for (const name of NAMES) {
+    const { node = 20 }: Template = TEMPLATES[name]
+    // Only a Node that is too old for a template's packages skips it.
+    describe.runIf(Number.parseInt(process.versions.node, 10) >= node)(name, () => projectSuite(name))
+  }
+}
 
-    beforeAll(async () => {
-      project = new Project()
-      await project.run(`${CREATORS[name]()} new my-app --template ${name}`)
-      await run('npm install --engine-strict')
+function projectSuite(name: SmallTemplate): void {
+  let project: Project
+  const run = (command: string) => project.run(`cd my-app; ${command}`, { NO_COLOR: '1' })
+
+  beforeAll(async () => {
+    project = new Project()
+    await project.run(`${CREATORS[name]()} new my-app --template ${name}`)
+    await run('npm install --engine-strict')
+  })
+  afterAll(() => project.remove())
+
+  it('installs Holdfast from its own folder', () => {
+    const { packages } = JSON.parse(readFileSync(join(project.path, 'my-app/package-lock.json'), 'utf8'))
+    const sources = ['holdfast', 'holdfast-server'].map((each) => packages[`node_modules/${each}`].resolved)
+    expect(sources).toEqual(TARBALLS.map((each) => `file:vendor/${each}`))
+  })
+
+  it.each(['README.md', 'AGENTS.md'])('has only links to installed files in its %s', (page) => {
+    const folder = join(project.path, 'my-app')
+    expect(deadLinksOf(join(folder, page), folder)).toEqual([])
+  })
+
+  // The commands are the same in every template, and the next tests run the slow ones.
+  if (name === 'minimal')
+    it('has only commands that work in its AGENTS.md', async () => {
+      const text = readFileSync(join(project.path, 'my-app/AGENTS.md'), 'utf8')
+      expect(await run(/`(grep .*?)`/.exec(text)![1]!)).toContain('docs/guides/payments.md')
+      const output = await run(/```sh\n(.*?)```/s.exec(text)![1]!)
+      expect(output).toMatch(/> tsc.*Tests +\d+ passed.*Usage: holdfast/s)
     })
-    afterAll(() => project.remove())
 
-    it('installs Holdfast from its own folder', () => {
-      const { packages } = JSON.parse(readFileSync(join(project.path, 'my-app/package-lock.json'), 'utf8'))
-      const sources = ['holdfast', 'holdfast-server'].map((each) => packages[`node_modules/${each}`].resolved)
-      expect(sources).toEqual(TARBALLS.map((each) => `file:vendor/${each}`))
-    })
+  it('has no type errors', async () => {
+    expect(await run('npm run -s typecheck || echo failed')).toBe('')
+  })
 
-    it.each(['README.md', 'AGENTS.md'])('has only links to installed files in its %s', (page) => {
-      const folder = join(project.path, 'my-app')
-      expect(deadLinksOf(join(folder, page), folder)).toEqual([])
-    })
+  it('has tests that pass', async () => {
+    expect(await run('npm test')).toMatch(/Tests +\d+ passed/)
+  })
 
-    // The commands are the same in every template, and the next tests run the slow ones.
-    if (name === 'minimal')
-      it('has only commands that work in its AGENTS.md', async () => {
-        const text = readFileSync(join(project.path, 'my-app/AGENTS.md'), 'utf8')
-        expect(await run(/`(grep .*?)`/.exec(text)![1]!)).toContain('docs/guides/payments.md')
-        const output = await run(/```sh\n(.*?)```/s.exec(text)![1]!)
-        expect(output).toMatch(/> tsc.*Tests +\d+ passed.*Usage: holdfast/s)
-      })
-
-    it('has no type errors', async () => {
-      expect(await run('npm run -s typecheck || echo failed')).toBe('')
-    })
-
-    it('has tests that pass', async () => {
-      expect(await run('npm test')).toMatch(/Tests +\d+ passed/)
-    })
-
-    it('serves its page after npm start, and stops on Ctrl-C', async () => {
-      expect(await fetchPageAfterStart(project, name)).toContain(`<title>${TITLES[name]}`)
-    })
+  it('serves its page after npm start, and stops on Ctrl-C', async () => {
+    expect(await fetchPageAfterStart(project, name)).toContain(`<title>${TITLES[name]}`)
   })
 }
 

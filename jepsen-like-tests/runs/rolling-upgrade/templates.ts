@@ -5,8 +5,8 @@ import type { Build } from '../../cluster/builds.js'
 import type { Environment } from '../../cluster/environment.js'
 import type { Project } from './project.js'
 
-/** This one needs a build of its framework first. */
-const SKIPPED = ['auction']
+/** These need packages of their own, and a build. */
+const SKIPPED = ['auction', 'chat']
 
 export interface Template {
   /** Also the name of its app. */

@@ -12,8 +12,8 @@ const statusOf = (page: Page, path: string) => page.evaluate(async (url) => (awa
 const jsonAt = (page: Page, path: string) =>
   page.evaluate(async (url) => (await fetch(url)).json() as Promise<Record<string, string>>, path)
 
-/** What a visitor does first in each template that serves its own page. test/packages/frameworks deploys `auction`. */
-export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'auction'>, TemplateVisit> = {
+/** What a visitor does first in each template that serves its own page. test/packages deploys `auction` and `chat`. */
+export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'auction' | 'chat'>, TemplateVisit> = {
   minimal: {
     async expectToWork(page) {
       await page.click('#add')

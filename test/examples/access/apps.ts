@@ -79,6 +79,17 @@ const TEMPLATES_AND_EXAMPLES: ExposingApp[] = [
     open: [],
   },
   {
+    file: 'examples/chat/app.ts',
+    callers: AT_TENANT,
+    async prepare(app, victim) {
+      const chat = `${victim}:first`
+      const { runId } = (await app.entity('chat', chat).ask!('q1', 'Hello')) as { runId: string }
+      return { chat, answer: runId }
+    },
+    inputs: { 'chat.call.ask': ['q2', 'Hello'], 'chat.call.regenerate': ['q1'], 'answer.signal.approve': true },
+    open: [],
+  },
+  {
     file: 'examples/arena/app.ts',
     callers: PLAIN,
     async prepare(app, victim) {

@@ -27,9 +27,9 @@ import { type Answer, pathOf, type Target, TRANSPORTS, Visitor } from './visitor
 
 /** Only Linux answers on all of 127.0.0.0/8. */
 const hasAddresses = process.platform === 'linux'
-/** The template webhooks admits no guests. */
-type OpenTemplate = Exclude<TemplateName, 'webhooks'>
-const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'webhooks') as OpenTemplate[]
+/** The template webhooks admits no guests. test/packages/chat.full.test.ts attacks chat, whose packages the checkout lacks. */
+type OpenTemplate = Exclude<TemplateName, 'webhooks' | 'chat'>
+const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'webhooks' && name !== 'chat') as OpenTemplate[]
 /** The shop runs a Fastify server of its own, which has no sockets, and accepts its own connections. */
 const WITH_GATEWAY: TemplateName[] = NAMES.filter((name) => name !== 'shop')
 /** Generous, because the attacker shares the honest visitor's process, and the server's cores. */

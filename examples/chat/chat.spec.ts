@@ -1,0 +1,162 @@
+// These tests run a whole cluster on virtual time, so a crash takes a moment.
+import { simulate, testEntity } from 'holdfast-server/testing'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import * as definitions from './app.js'
+import { assistant, mail } from './assistant.js'
+import { answer, Chat, HISTORY_BYTES_MAX } from './chat.js'
+import { type ChatMessage, toChunkStream } from './durable/stream.js'
+import { QUESTIONS_PER_DAY, Quota } from './quota.js'
+import { INTRODUCTION, pace, scriptedModel } from './scripted-model.js'
+
+// The tests must not call a model that costs money, whichever one the app uses.
+Object.assign(assistant, { model: scriptedModel })
+vi.setConfig({ testTimeout: 60_000 })
+afterEach(() => vi.restoreAllMocks())
+
+const textOf = ({ parts }: ChatMessage) => parts.map((part) => (part.type === 'text' ? part.text : '')).join('')
+
+async function openApp(cluster: ReturnType<typeof simulate>) {
+  const host = await cluster.host({ name: 'chat', modules: [definitions] })
+  const app = await cluster.app({ name: 'chat', timeout: '1m' })
+  const chat = app.entity(Chat, 'ann@acme:first')
+
+  /** Waits until the open answer is stored. */
+  async function storedAnswer(): Promise<ChatMessage> {
+    for await (const { value } of chat.watch('page')) {
+      if (value?.runId === '') return value.messages.at(-1) as ChatMessage
+    }
+    throw new Error('the watch has ended')
+  }
+
+  /** Waits until a run asks for an approval, and returns the approval's id. */
+  async function approvalOf(runId: string): Promise<string> {
+    for await (const chunk of toChunkStream(runId, app.getRun(answer, runId).output())) {
+      if (chunk.type === 'tool-approval-request') return chunk.approvalId
+    }
+    throw new Error('the run has asked for no approval')
+  }
+
+  return { host, app, clock: cluster.clock, chat, storedAnswer, approvalOf }
+}
+
+async function inSimulation(test: (world: Awaited<ReturnType<typeof openApp>>) => Promise<void>): Promise<void> {
+  const cluster = simulate({ seed: 1, nodes: 1 })
+  vi.spyOn(pace, 'word').mockImplementation(() => cluster.clock.sleep(100))
+  await cluster.run(async () => test(await openApp(cluster)), { timeout: '10m' })
+  await cluster.verify()
+}
+
+describe('an answer', () => {
+  it('has no text twice after a crash in mid-sentence', () =>
+    inSimulation(async ({ host, clock, chat, storedAnswer }) => {
+      const modelCalls = vi.spyOn(scriptedModel, 'doStream')
+      await chat.ask('q1', 'Hello')
+      await clock.sleep('2s')
+      host.crash()
+      await host.restart()
+      expect(textOf(await storedAnswer())).toBe(INTRODUCTION)
+      expect(modelCalls).toHaveBeenCalledTimes(2)
+    }))
+
+  it('keeps its text so far when it is stopped', () =>
+    inSimulation(async ({ clock, chat, storedAnswer }) => {
+      await chat.ask('q1', 'Hello')
+      await clock.sleep('2s')
+      await chat.stop()
+      const stopped = await storedAnswer()
+      expect(stopped.metadata).toEqual({ status: 'stopped' })
+      expect(textOf(stopped)).toMatch(/^I am a scripted model/)
+      expect(textOf(stopped).length).toBeLessThan(INTRODUCTION.length)
+    }))
+
+  it('can be stopped before it has begun, and then regenerated', () =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      await Promise.all([chat.ask('q1', 'Hello'), chat.stop(), chat.stop()])
+      expect((await storedAnswer()).metadata).toEqual({ status: 'stopped' })
+      await chat.regenerate('q1')
+      expect(textOf(await storedAnswer())).toBe(INTRODUCTION)
+      expect((await chat.query('page')).messages).toHaveLength(2)
+    }))
+
+  it('that an operator has terminated frees its chat at the next stop', () =>
+    inSimulation(async ({ app, chat, storedAnswer }) => {
+      const { runId } = await chat.ask('q1', 'Hello')
+      await app.getRun(answer, runId).terminate()
+      await chat.stop()
+      expect((await storedAnswer()).metadata).toEqual({ status: 'failed' })
+    }))
+})
+
+describe('a tool call', () => {
+  it.each([
+    { approved: true, mails: 1 },
+    { approved: false, mails: 0 },
+  ])('waits through a crash, and sends $mails mails if approved is $approved', ({ approved, mails }) =>
+    inSimulation(async ({ host, app, chat, storedAnswer, approvalOf }) => {
+      const send = vi.spyOn(mail, 'send').mockResolvedValue()
+      const { runId } = await chat.ask('q1', 'Send an email about the weather')
+      const question = await approvalOf(runId)
+      host.crash()
+      await host.restart()
+      expect(send).not.toHaveBeenCalled()
+      await app.getRun(answer, runId).signal('approve', approved, { question })
+      expect((await storedAnswer()).metadata).toEqual({ status: 'completed' })
+      expect(send).toHaveBeenCalledTimes(mails)
+    }),
+  )
+
+  it('that fails does not fail the answer', () =>
+    inSimulation(async ({ app, chat, storedAnswer, approvalOf }) => {
+      vi.spyOn(mail, 'send').mockRejectedValue(new Error('the mail server is down'))
+      const { runId } = await chat.ask('q1', 'Send an email')
+      await app.getRun(answer, runId).signal('approve', true, { question: await approvalOf(runId) })
+      expect(await storedAnswer()).toMatchObject({
+        metadata: { status: 'completed' },
+        parts: expect.arrayContaining([expect.objectContaining({ errorText: 'The tool has failed.' })]),
+      })
+    }))
+
+  it('that is stopped before its approval leaves a history that the model accepts', () =>
+    inSimulation(async ({ chat, storedAnswer, approvalOf }) => {
+      await approvalOf((await chat.ask('q1', 'Send an email')).runId)
+      await chat.stop()
+      await storedAnswer()
+      await chat.ask('q2', 'And the weather?')
+      expect((await storedAnswer()).metadata).toEqual({ status: 'completed' })
+    }))
+})
+
+describe('a chat', () => {
+  it('answers one question at a time', () => {
+    const chat = testEntity(Chat, 'ann@acme:first')
+    chat.call.ask('q1', 'Hello')
+    expect(() => chat.call.ask('q2', 'Hello')).toThrow('BUSY')
+  })
+
+  it('refuses a question once it is full', () => {
+    const chat = testEntity(Chat, 'ann@acme:first')
+    const { runId } = chat.call.ask('q1', 'Hello')
+    chat.call.finish({ id: runId, role: 'assistant', parts: [{ type: 'text', text: 'x'.repeat(HISTORY_BYTES_MAX) }] })
+    expect(() => chat.call.ask('q2', 'Hello')).toThrow('CHAT_FULL')
+  })
+})
+
+describe('a tenant', () => {
+  it('does not delay another tenant, however many guests it has', () =>
+    inSimulation(async ({ app, clock, chat }) => {
+      const guests = Array.from({ length: 60 }, (_, n) => app.entity(Chat, `eve${n}@guests:first`))
+      await Promise.all(guests.map((guest) => guest.ask('q1', 'Hello')))
+      await chat.ask('q1', 'The weather?')
+      await clock.sleep('5s')
+      const { messages } = await chat.query('page')
+      expect(messages.at(-1)?.metadata).toEqual({ status: 'completed' })
+    }))
+
+  it('is refused beyond its quota, until the next day', () => {
+    const quota = testEntity(Quota, 'guests')
+    for (let n = 0; n < QUESTIONS_PER_DAY; n++) quota.call.spend()
+    expect(() => quota.call.spend()).toThrow('QUOTA_EXCEEDED')
+    quota.advance('1d')
+    expect(() => quota.call.spend()).not.toThrow()
+  })
+})

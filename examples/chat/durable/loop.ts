@@ -1,0 +1,128 @@
+// An agent's loop, in which each model call and each tool call is a step. The run's output is the answer's UI chunks.
+import {
+  convertToModelMessages,
+  type JSONValue,
+  type ModelMessage,
+  type ToolResultPart,
+  type ToolSet,
+  type UIMessageChunk,
+} from 'ai'
+import { type Duration, type Limit, StepFailedError, type TaskContext, type WorkflowContext } from 'holdfast/app'
+import { z } from 'zod'
+import { byteSizeOf, statusChunk, toStorable } from './message.js'
+import { callModel, type ModelSettings } from './model-call.js'
+import { type ChatMessage, type Ending, MODEL_STEP } from './stream.js'
+
+export interface Agent<Tools extends ToolSet = ToolSet> extends ModelSettings {
+  readonly tools: Tools
+  /** The tools whose calls wait for the user. Without a decision, a call is denied after a day. */
+  readonly toolApproval: { readonly [Name in keyof Tools]?: 'user-approval' }
+  /** The most model calls for one answer, without retries. */
+  readonly maxModelCalls: number
+  /** A model call is tried again if the provider sends nothing for this long. */
+  readonly silenceTimeout: Duration
+  /** Each attempt of a model call waits for these. */
+  readonly limits: readonly Limit[]
+}
+
+/** Give a tool this `contextSchema` to learn who has asked, and to get its step's `idempotencyKey`, `app` and `log`. */
+export const ToolContext = z.custom<{ readonly user: string; readonly step: TaskContext }>()
+
+/** The workflow must declare the signal `approve`. */
+type Context = Pick<WorkflowContext, 'step' | 'uuid'> & {
+  waitForSignal(name: 'approve', options: { question: string; timeout: Duration }): Promise<boolean | undefined>
+}
+
+interface Question {
+  readonly user: string
+  /** The conversation, which ends with the question. */
+  readonly messages: ChatMessage[]
+}
+
+interface ToolCall {
+  readonly toolCallId: string
+  readonly toolName: string
+  readonly input: unknown
+  readonly needsApproval: boolean
+}
+
+/** A larger result reaches the model, but neither the page nor later questions. A chunk can have 64 KiB. */
+const SHOWN_RESULT_BYTES_MAX = 16_000
+
+/** Calls the model and runs its tools, until the model asks for no more. It throws if a model call fails for good. */
+export async function runAgent(ctx: Context, agent: Agent, { user, messages }: Question): Promise<Ending> {
+  /** What the model and the tools have said in this answer. */
+  let exchange: ModelMessage[] = []
+  const options = { limit: agent.limits, heartbeatTimeout: agent.silenceTimeout, maxAttempts: 3 }
+  for (let calls = 0; calls < agent.maxModelCalls; calls++) {
+    const exchangeSoFar = exchange
+    await show(ctx, { type: 'start-step' }, statusChunk('queued'))
+    const reply = await ctx.step(MODEL_STEP, options, async (step) => {
+      const history = await convertToModelMessages(messages, { tools: agent.tools })
+      const reply = await callModel(agent, [...history, ...exchangeSoFar], step)
+      // The step decides on approvals, so that a deploy which changes them does not change the course of an open run.
+      return { ...reply, calls: reply.calls.map((call) => ({ ...call, needsApproval: needsApproval(agent, call) })) }
+    })
+    if (reply.calls.length === 0) return reply.finishReason === 'stop' ? 'completed' : 'truncated'
+
+    // The SDK has answered invalid calls itself, with an error from which the model can learn.
+    const valid = reply.calls.filter((call) => !call.invalid)
+    const results = await Promise.all(valid.map((call) => answerToolCall(ctx, agent, user, call)))
+    exchange = [...exchange, ...reply.messages, { role: 'tool', content: results }]
+  }
+  return 'truncated'
+}
+
+/** The SDK has deprecated a tool's own `needsApproval`. If a tool has it, even as a function, every call waits. */
+function needsApproval({ toolApproval, tools }: Agent, { toolName }: { toolName: string }): boolean {
+  return Boolean(toolApproval[toolName] ?? tools[toolName]?.needsApproval)
+}
+
+/** Only steps can write output. */
+function show(ctx: Context, ...chunks: UIMessageChunk[]): Promise<void> {
+  return ctx.step('show', ({ write }) => {
+    for (const chunk of chunks) write(chunk)
+  })
+}
+
+async function answerToolCall(ctx: Context, agent: Agent, user: string, call: ToolCall): Promise<ToolResultPart> {
+  const { toolCallId, toolName } = call
+  const part = { type: 'tool-result', toolCallId, toolName } as const
+  if (call.needsApproval && !(await askForApproval(ctx, toolCallId))) {
+    await show(ctx, { type: 'tool-output-denied', toolCallId })
+    return { ...part, output: { type: 'execution-denied' } }
+  }
+  try {
+    const options = { subject: toolCallId, timeout: '1m', maxAttempts: 3 } as const
+    const { shown, output } = await ctx.step(`tool ${toolName}`, options, (step) => runTool(agent, call, user, step))
+    await show(ctx, { type: 'tool-output-available', toolCallId, output: shown })
+    return { ...part, output }
+  } catch (error) {
+    if (!(error instanceof StepFailedError)) throw error
+    // The error may reveal internals, so only the run's history has it.
+    const errorText = 'The tool has failed.'
+    await show(ctx, { type: 'tool-output-error', toolCallId, errorText })
+    return { ...part, output: { type: 'error-text', value: errorText } }
+  }
+}
+
+async function askForApproval(ctx: Context, toolCallId: string): Promise<boolean> {
+  // The decision must name this id, so a late or repeated one cannot approve another call.
+  const approvalId = ctx.uuid()
+  // The wait opens first, or a quick decision would be refused.
+  const decision = ctx.waitForSignal('approve', { question: approvalId, timeout: '1d' })
+  await show(ctx, { type: 'tool-approval-request', approvalId, toolCallId })
+  const approved = (await decision) === true
+  await show(ctx, { type: 'tool-approval-response', approvalId, approved })
+  return approved
+}
+
+/** Returns the result in two forms: `shown` for the page, and `output` for the model. */
+async function runTool({ tools }: Agent, { toolCallId, toolName, input }: ToolCall, user: string, step: TaskContext) {
+  const { execute, toModelOutput } = tools[toolName] ?? {}
+  if (execute === undefined) throw new Error(`the tool ${toolName} has no \`execute\`; give it one`)
+  const result = await execute(input, { toolCallId, messages: [], abortSignal: step.signal, context: { user, step } })
+  const value: JSONValue = toStorable(result ?? null)
+  const output = (await toModelOutput?.({ toolCallId, input, output: result })) ?? { type: 'json' as const, value }
+  return { shown: byteSizeOf(value) <= SHOWN_RESULT_BYTES_MAX ? value : 'The result is too large to keep.', output }
+}

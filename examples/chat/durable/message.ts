@@ -1,0 +1,45 @@
+// Ends an answer, and rebuilds it from its run's output. So the stored message is what pages have seen, also after a stop.
+import { isToolUIPart, readUIMessageStream, type UIMessageChunk } from 'ai'
+import type { TaskContext } from 'holdfast/app'
+import { type AnswerStatus, type ChatMessage, type Ending, toChunkStream } from './stream.js'
+
+type Part = ChatMessage['parts'][number]
+
+/** The arguments of an entity's command can have 256 KiB. */
+const ANSWER_BYTES_MAX = 200_000
+
+export const byteSizeOf = (value: unknown) => Buffer.byteLength(JSON.stringify(value))
+
+/** Returns a copy as plain JSON. Holdfast stores neither instances of classes, nor strings with half an emoji. */
+export function toStorable<T>(value: T): T {
+  return JSON.parse(JSON.stringify(value, (_, field) => (typeof field === 'string' ? field.toWellFormed() : field)))
+}
+
+export function statusChunk(status: AnswerStatus): UIMessageChunk {
+  return { type: 'message-metadata', messageMetadata: { status } }
+}
+
+/** The body of an answer's last step. The message has the id of the run. */
+export async function finishAnswer(status: Ending, step: TaskContext): Promise<ChatMessage> {
+  const { app, workflow, runId, signal } = step
+  step.write({ type: 'finish', messageMetadata: { status } } satisfies UIMessageChunk)
+  const stream = toChunkStream(runId, app.getRun(workflow, runId).output({ signal }))
+  let shown: Part[] = []
+  for await (const message of readUIMessageStream<ChatMessage>({ stream, terminateOnError: true }))
+    shown = message.parts
+  signal.throwIfAborted()
+
+  const parts = toStorable(shown.map(closePart))
+  while (byteSizeOf(parts) > ANSWER_BYTES_MAX) parts.pop()
+  const metadata = { status: parts.length < shown.length ? 'truncated' : status } as const
+  return { id: runId, role: 'assistant', metadata, parts }
+}
+
+/** Models refuse a history in which a tool call has no result. */
+function closePart(part: Part): Part {
+  if (part.type === 'text' || part.type === 'reasoning') return { ...part, state: 'done' }
+  if (!isToolUIPart(part) || part.state.startsWith('output-')) return part
+  const mayHaveRun = part.state === 'input-available' || part.approval?.approved
+  const errorText = mayHaveRun ? 'Interrupted. The tool may have run.' : 'Interrupted before the tool ran.'
+  return { ...part, state: 'output-error', input: part.input ?? {}, approval: undefined, errorText } as Part
+}

@@ -1,0 +1,97 @@
+// One call of a model, as the body of a step.
+import {
+  APICallError,
+  type FinishReason,
+  type LanguageModel,
+  type ModelMessage,
+  StreamProviderError,
+  streamText,
+  type TextStreamPart,
+  type ToolSet,
+  toUIMessageStream,
+} from 'ai'
+import { NonRetryableError, RetryAfter, type TaskContext } from 'holdfast/app'
+import { statusChunk, toStorable } from './message.js'
+
+export interface ModelSettings {
+  readonly model: LanguageModel
+  readonly instructions: string
+  readonly tools: ToolSet
+  readonly maxOutputTokens: number
+}
+
+/** Writes the reply to the run's output as it arrives. It throws unless the provider has finished the reply. */
+export async function callModel(settings: ModelSettings, messages: ModelMessage[], step: TaskContext) {
+  step.write(statusChunk('streaming'))
+  try {
+    return toStorable(await streamReply(settings, messages, step))
+  } catch (error) {
+    step.signal.throwIfAborted()
+    const failure = toStepError(error)
+    step.write(statusChunk(failure instanceof RetryAfter ? 'throttled' : 'retrying'))
+    throw failure
+  }
+}
+
+async function streamReply(settings: ModelSettings, messages: ModelMessage[], step: TaskContext) {
+  const { model, instructions, tools, maxOutputTokens } = settings
+  const result = streamText({
+    model,
+    instructions,
+    messages,
+    maxOutputTokens,
+    tools: withoutExecution(tools),
+    abortSignal: step.signal,
+    maxRetries: 0, // The SDK's own retries would bypass the limits.
+    onError() {}, // The step throws the error, so the SDK need not log it.
+  })
+
+  // `streamText` throws neither when the provider fails, nor when it is aborted, nor when the response just ends.
+  const checked = new TransformStream<TextStreamPart<ToolSet>>({
+    transform(part, controller) {
+      if (part.type === 'error') throw part.error
+      if (part.type === 'abort') throw step.signal.reason
+      if (part.type === 'finish' && isCutOff(part)) throw new Error('the response has ended before the reply')
+      controller.enqueue(part)
+    },
+  })
+  const stream = result.stream.pipeThrough(checked)
+  for await (const chunk of toUIMessageStream({ stream, tools, sendStart: false, sendFinish: false })) {
+    step.progress()
+    // The loop has written `start-step` already, so that a second attempt does not add another.
+    if (chunk.type !== 'start-step') step.write(toStorable(chunk))
+  }
+
+  const calls = (await result.toolCalls).filter((call) => !call.providerExecuted)
+  return {
+    messages: await result.responseMessages,
+    finishReason: await result.finishReason,
+    calls: calls.map(({ toolCallId, toolName, input, invalid }) => ({ toolCallId, toolName, input, invalid })),
+  }
+}
+
+/** A provider that has finished says why. Some packages report a response that just ends as `other`. */
+function isCutOff({
+  finishReason,
+  rawFinishReason,
+}: {
+  finishReason: FinishReason
+  rawFinishReason?: string
+}): boolean {
+  if (finishReason === 'other') return rawFinishReason === undefined
+  return finishReason === 'interrupted' || finishReason === 'error'
+}
+
+/** With such tools, the SDK stops after one model call, and leaves the tools to their own steps. */
+function withoutExecution(tools: ToolSet): ToolSet {
+  const entries = Object.entries(tools).map(([name, { execute, needsApproval, ...tool }]) => [name, tool])
+  return Object.fromEntries(entries)
+}
+
+/** Tells Holdfast when to try again: as the provider asks, never, or after the usual backoff. */
+function toStepError(error: unknown): unknown {
+  const seconds = APICallError.isInstance(error) ? Number(error.responseHeaders?.['retry-after']) : Number.NaN
+  if (seconds > 0) return new RetryAfter(Math.ceil(1_000 * seconds), 'the provider has asked for a pause')
+  const isFinal = (APICallError.isInstance(error) || StreamProviderError.isInstance(error)) && !error.isRetryable
+  return isFinal ? new NonRetryableError(error.message, { cause: error }) : error
+}

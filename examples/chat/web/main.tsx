@@ -1,0 +1,51 @@
+// The page: a list of conversations, and the one that the URL's fragment names.
+import { useView } from 'holdfast/react'
+import { StrictMode, useSyncExternalStore } from 'react'
+import { createRoot } from 'react-dom/client'
+import { client, user } from './client.js'
+import { Conversation } from './conversation.js'
+
+const newChatName = () => crypto.getRandomValues(new BigUint64Array(1))[0]!.toString(36)
+
+function openNewChat(): void {
+  location.hash = newChatName()
+}
+
+function onHashChange(listener: () => void) {
+  addEventListener('hashchange', listener)
+  return () => removeEventListener('hashchange', listener)
+}
+
+function App() {
+  const chatId = `${user}:${useSyncExternalStore(onHashChange, () => location.hash.slice(1))}`
+  const chats = client.lists('chat')
+  const { value } = useView(chats, 'mine')
+  return (
+    <>
+      <nav aria-label="Conversations">
+        <h1>Assistant</h1>
+        <button type="button" onClick={openNewChat}>
+          New chat
+        </button>
+        {value?.rows.map(({ id, title }) => (
+          <a key={id} href={`#${id.slice(user.length + 1)}`} aria-current={id === chatId}>
+            {title}
+          </a>
+        ))}
+        {value?.cursor && (
+          <button type="button" onClick={() => chats.loadMore('mine')}>
+            Show more
+          </button>
+        )}
+      </nav>
+      <Conversation key={chatId} id={chatId} />
+    </>
+  )
+}
+
+if (!location.hash) history.replaceState(null, '', `#${newChatName()}`)
+createRoot(document.getElementById('app')!).render(
+  <StrictMode>
+    <App />
+  </StrictMode>,
+)
