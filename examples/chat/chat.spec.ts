@@ -116,6 +116,17 @@ describe('a tool call', () => {
       })
     }))
 
+  it.each([
+    ['is larger than a chunk', 'x'.repeat(100_000)],
+    ['has half an emoji', '😀'.slice(0, 1)],
+  ])('whose result %s does not fail the answer', (_, sky) =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      vi.spyOn(assistant.tools.weather, 'execute').mockResolvedValue({ celsius: 21, sky })
+      await chat.ask('q1', 'The weather?')
+      expect(textOf(await storedAnswer())).toContain('That is done.')
+    }),
+  )
+
   it('that is stopped before its approval leaves a history that the model accepts', () =>
     inSimulation(async ({ chat, storedAnswer, approvalOf }) => {
       await approvalOf((await chat.ask('q1', 'Send an email')).runId)

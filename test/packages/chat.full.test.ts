@@ -260,7 +260,7 @@ describe.runIf(canRun)('the template chat (needs Chromium and Node 22)', () => {
 
     it('takes no question with a made-up cookie', async () => {
       const outcomes = await tally((n) => ask({ user: `eve${n}@guests`, cookie: `chat=${randomUUID()}` }))
-      expect(outcomes).toEqual({ UNAUTHENTICATED: 300 })
+      expect(outcomes).toEqual({ PERMISSION_DENIED: 300 })
     })
 
     it('admits only 100 guests from its network', async () => {
@@ -273,7 +273,7 @@ describe.runIf(canRun)('the template chat (needs Chromium and Node 22)', () => {
     })
 
     it('takes only 100 questions from all those guests', async () => {
-      expect(await tally((n) => ask(guests[n % guests.length]!))).toEqual({ accepted: 100, QUOTA_EXCEEDED: 200 })
+      expect(await tally((n) => ask(guests[n % guests.length]!))).toEqual({ accepted: 100, PERMISSION_DENIED: 200 })
     })
 
     it('answers a guest from another address, while the attacker gets three calls at a time', async () => {

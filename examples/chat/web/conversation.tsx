@@ -14,13 +14,15 @@ const PROBLEMS: Record<string, string> = {
   CHAT_FULL: 'This conversation is full. Please start a new one.',
   QUOTA_EXCEEDED: 'Your network has used up its questions for today.',
   INVALID_ARGUMENT: 'A question can have up to 8,000 characters.',
-  UNAUTHENTICATED: 'Your session has ended. Please reload the page.',
   NOT_WAITING: 'That has already been decided.',
   OUTCOME_UNKNOWN: 'The connection was lost, so that may not have arrived.',
 }
 
 function problemOf(error: unknown): string {
-  return (error instanceof ClientError && PROBLEMS[error.code]) || 'That did not work. Please try again.'
+  if (!(error instanceof ClientError)) return 'That did not work. Please try again.'
+  // If an access rule throws a `RejectedError`, as the quota does, the page gets a denial whose message is that code.
+  if (error.code === 'PERMISSION_DENIED') return PROBLEMS[error.message] ?? 'Your session has ended. Please reload.'
+  return PROBLEMS[error.code] ?? 'That did not work. Please try again.'
 }
 
 export function Conversation({ id }: { id: string }) {
