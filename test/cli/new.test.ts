@@ -88,7 +88,7 @@ describe('holdfast new', () => {
   it('lists the templates if it does not know one', async () => {
     const { exit, err } = await runNew(folder, '--template', 'blog')
     expect([exit, existsSync(folder)]).toEqual([2, false])
-    expect(err).toContain('minimal, agent, arena, shop')
+    expect(err).toContain('minimal, agent, chat, arena, shop')
   })
 
   it.each([

@@ -121,7 +121,8 @@ for (const [file, exportName] of TEMPLATES) {
 
   describe(`examples/${file}`, () => {
     it.each(removals)('is refused without %s', (what, define) => {
-      expect(define).toThrow(what.startsWith('the rule') ? 'does not say who may use it' : /schema/)
+      // If a workflow has schemas for other signals, one without a schema counts as undeclared.
+      expect(define).toThrow(what.startsWith('the rule') ? 'does not say who may use it' : /schema|declares/)
     })
   })
 }
