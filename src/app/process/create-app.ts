@@ -27,6 +27,7 @@ import { HANDLER_OPTION_TYPES, HTTP_OPTION_TYPES, type HttpHandlerOptions, type 
 import { HttpService } from '../http/service.js'
 import type { App, AppOptions } from '../model/app-types.js'
 import { definitionsIn, listedDefinitions } from '../model/entity/definition.js'
+import type { Deploy } from '../model/entity/deploy.js'
 import type { AppLimits } from '../model/entity/limits.js'
 import { schedulesIn } from '../model/schedule/schedule.js'
 import { tasksIn } from '../model/workflow/api/task.js'
@@ -260,6 +261,7 @@ export async function startApp(
   /** Set only in a host that a runner has started. */
   deployment?: {
     readonly generation: number
+    readonly deploy: Deploy | undefined
     readonly hostName: string
     readonly assignment: Assignment
     readonly requestGraceMs: number
@@ -329,6 +331,7 @@ export async function startApp(
     limits: withBrowserLimits(limits, deployment?.memoryMb),
     isolation,
     generation: deployment?.generation,
+    deploy: deployment?.deploy,
     checksReplay: process.env.HOLDFAST_CHECK_REPLAY === '1',
     handsOverAtOnce: deployment?.isDevelopment,
     hostName: deployment?.hostName,

@@ -1,9 +1,9 @@
-import type { Assignment } from '../../app/runtime/base/ports.js'
+import type { AppPorts, Assignment } from '../../app/runtime/base/ports.js'
 import { coalesced, every } from '../../app/runtime/base/timing.js'
 import type { Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import type { Clock } from '../../common/base/ports.js'
-import { type AppSpec, isActive, type Plan } from './rows.js'
+import { type AppSpec, isActive, type Plan, type PlannedHost } from './rows.js'
 
 const POLL_MS = 1_000
 /** A host takes new work only for this long after it last began to read its plan successfully. */
@@ -11,6 +11,11 @@ export const ASSIGNMENT_LEASE_MS = 5_000
 
 /** A `removed` host is not in the plan at all, so it has been replaced already, and no proxy sends it connections. */
 export type Dismissal = 'stopped' | 'removed'
+
+/** A host with `tasks` is planned in the present generation too, although its release is not the active one. */
+export function deployOfHost(host: Pick<PlannedHost, 'release' | 'generation' | 'tasks'>): AppPorts['deploy'] {
+  return { release: host.release, generation: host.tasks === null ? host.generation : 0 }
+}
 
 /**
  * Follows the plan from inside a host, so that the host drains by itself even if its runner is paused or cut off from

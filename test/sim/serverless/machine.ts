@@ -4,7 +4,7 @@ import type { ScalingSettings } from '../../../src/app/process/define-app.js'
 import { retryTransient } from '../../../src/app/runtime/base/timing.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import type { Holdfast } from '../../../src/client/types.js'
-import { PlanFollower } from '../../../src/platform/deploy/assignment.js'
+import { deployOfHost, PlanFollower } from '../../../src/platform/deploy/assignment.js'
 import { manifestOf } from '../../../src/platform/deploy/manifest.js'
 import { hasFunctions, replayOpenRuns } from '../../../src/platform/deploy/replay-check.js'
 import type { Env, ManifestRow } from '../../../src/platform/deploy/rows.js'
@@ -246,6 +246,7 @@ export class Child implements HostProcess {
       name: app,
       modules,
       generation,
+      deploy: deployOfHost(this.launch),
       assign: (ports) => {
         follower = new PlanFollower(ports, this.launch)
         return {

@@ -6,7 +6,7 @@
  */
 import { encode } from '../entity/values/values.js'
 import { addNeeds, type Claim, forgetNeedsUpTo, initialNeeds, type WaiterNeeds } from './demand.js'
-import { HOLDERS_MAX, type LimitSettings } from './protocol.js'
+import { type DeclaredSettings, HOLDERS_MAX, type LimitSettings } from './protocol.js'
 import {
   dequeue,
   emptyQueue,
@@ -30,6 +30,8 @@ export interface LimiterState {
   settings: LimitSettings
   /** When some code is last known to have had these settings. */
   declaredAt: number
+  /** See `DeclaredSettings`. */
+  generation?: number
   /** By the name of the permit. A holder whose work has not started yet reserves one start of the rate. */
   readonly holders: Map<string, { readonly since: number; hasStarted: boolean; claim?: Claim }>
   /** The encoded size of the holders' names. */
@@ -54,9 +56,11 @@ export function initialState(): LimiterState {
 }
 
 export const reducers = {
-  configured(state: LimiterState, { settings, declaredAt }: Pick<LimiterState, 'settings' | 'declaredAt'>): void {
+  configured(state: LimiterState, { settings, declaredAt, generation }: DeclaredSettings): void {
     state.settings = settings
     state.declaredAt = declaredAt
+    if (generation === undefined) delete state.generation
+    else state.generation = generation
   },
   granted(state: LimiterState, { at, name, claim }: PermitEvent & { claim?: Claim }): void {
     state.holders.set(name, { since: at, hasStarted: false, ...(claim && { claim }) })

@@ -5,6 +5,7 @@ import type { Holdfast } from '../../../client/types.js'
 import type { Principal } from '../../../common/access/principal.js'
 import type { Clock, Logger, Random } from '../../../common/base/ports.js'
 import type { LogFields } from '../../model/entity/calls/log-fields.js'
+import type { Deploy } from '../../model/entity/deploy.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { BlockedJob, EntityKey } from '../../model/entity/rows.js'
 import type { TimeLimit } from '../../model/entity/views/view.js'
@@ -137,6 +138,8 @@ export interface AppPorts {
    * If a runner has started this host for a deploy, this is the deploy's generation. Undefined on a self-managed host.
    */
   readonly generation?: number | undefined
+  /** Undefined on a self-managed host. Whatever is stored or sent must use `Directory.deploy` instead. */
+  readonly deploy?: Deploy | undefined
   /** The name that a runner has given this host. Undefined on a self-managed host. */
   readonly hostName?: string | undefined
   /**

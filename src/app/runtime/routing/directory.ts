@@ -4,7 +4,9 @@ import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { APP_FORMAT } from '../../../common/base/library.js'
 import { versionMs } from '../../../common/base/version.js'
+import type { Deploy } from '../../model/entity/deploy.js'
 import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.js'
+import { LIMIT_DEPLOY_FORMAT } from '../../model/workflow/rows/run-format.js'
 import type { AppPorts } from '../base/ports.js'
 import { isHeartbeatRow, readChecked } from '../base/row-shapes.js'
 import { coalesced } from '../base/timing.js'
@@ -101,6 +103,11 @@ export class Directory {
    */
   get format(): number {
     return Math.min(this.#registry.format.number, APP_FORMAT)
+  }
+
+  /** The code of this process, if it is a deployed host, and if the app's format allows it to say so. */
+  get deploy(): Deploy | undefined {
+    return this.format >= LIMIT_DEPLOY_FORMAT ? this.#ports.deploy : undefined
   }
 
   /** The conditions that stop the writes of a host once its app has been deleted, or has a format that it does not know. */

@@ -1,8 +1,10 @@
 /** Runs the schemas of a version for the owner of a run, which lacks that version (decision 0186). */
 
+import type { Deploy } from '../../model/entity/deploy.js'
 import { decode, encode } from '../../model/entity/values/values.js'
 import type { RunSchemas } from '../../model/workflow/api/run-schemas.js'
 import { buildWith, type WorkflowDefinition } from '../../model/workflow/definitions/definition.js'
+import { graphWithDeploy } from '../../model/workflow/graphs/limit-deploys.js'
 import { isLargeValue } from '../../model/workflow/rows/large-values.js'
 import {
   type BuiltByWorker,
@@ -34,14 +36,18 @@ export function parseForOwner(
 
 /** @throws HoldfastError if the store has failed, and the start should be retried. */
 export async function buildForOwner(
-  { ports, values }: { readonly ports: AppPorts; readonly values: RunValues },
+  {
+    ports,
+    values,
+    deploy,
+  }: { readonly ports: AppPorts; readonly values: RunValues; readonly deploy: Deploy | undefined },
   { type, id, task, code }: { type: string; id: string; task: string; code: WorkflowDefinition },
   { input, child, messages }: StartToBuild,
 ): Promise<BuiltByWorker> {
   const build = (value: unknown) =>
     callSchema(ports, { type, id, task }, () => {
       const { graph, hashInput } = buildWith(code, value)
-      return { graph, inputHash: hashInput() }
+      return { graph: graphWithDeploy(graph, deploy), inputHash: hashInput() }
     })
   const buildStart = async (): Promise<BuiltStart> => {
     if (!isLargeValue(input)) return { input: undefined, ...(await build(input)) }

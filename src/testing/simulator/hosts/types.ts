@@ -23,6 +23,11 @@ export interface SimulatedAppOptions extends AppOptions {
    */
   readonly generation?: number | undefined
   /**
+   * The release of such a host.
+   * @internal
+   */
+  readonly deploy?: AppPorts['deploy']
+  /**
    * Creates the assignment of such a host, for each of its processes.
    * @internal
    */
