@@ -2,7 +2,7 @@
  * Says whether the code that the hosts run can replay the open runs of a workflow function (decision 0188). All of it
  * comes from the records of the workflow's shards, and from the app's list of hosts.
  */
-import { hash, type ShardRecord } from '../../../model/entity/rows.js'
+import { hash, type ReplayCheckProgress, type ShardRecord } from '../../../model/entity/rows.js'
 import type { PatchStatus, RunCodeCounts } from '../../../model/workflow/api/run-types.js'
 import { functionVersionOf } from '../../../model/workflow/api/task-label.js'
 import { TAGS } from '../../../model/workflow/views/listing.js'
@@ -52,6 +52,14 @@ export function codeOf(name: string, host: RegisteredHost | undefined): string {
   return host?.planned === undefined ? name : `${host.planned.generation} ${host.libraryVersion}`
 }
 
+/**
+ * Whether a pass has replayed with the code of the fleet's newest hosts, whichever others have left since. The patches that
+ * it has found then still hold. The next pass may not find them again, because the shard's runs may have ended.
+ */
+export function isOfSameDeploy(pass: ReplayCheckProgress | undefined, { generation }: Fleet): boolean {
+  return generation > 0 && pass?.generation === generation
+}
+
 export function openRunsIn({ counts = {} }: Pick<ShardRecord, 'counts'>): number {
   return (counts.running ?? 0) + (counts.stuck ?? 0)
 }
@@ -75,7 +83,8 @@ export function codeCountsOf(
     totals.diverged += counts[TAGS.diverged] ?? 0
     totals.onOldPatch += counts[TAGS.onOldPatch] ?? 0
     // A shard without open runs may still have the result for earlier code.
-    const patchCalls = isOutdated || replayCheck?.generation !== generation ? [] : (replayCheck.patches ?? [])
+    const hasOtherCode = isOutdated && !isOfSameDeploy(replayCheck, fleet)
+    const patchCalls = hasOtherCode || replayCheck?.generation !== generation ? [] : (replayCheck.patches ?? [])
     for (const [name, call] of patchCalls) if (calls.get(name) !== 'patched') calls.set(name, call)
     const currentVersion = fleet?.version ?? replayCheck?.version
     for (const [name, count] of Object.entries(counts)) {
