@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/limit/state.ts
     text: |-
-      state.holders.set(name, { since: at, hasStarted: false })
+      state.holders.set(name, { since: at, hasStarted: false, ...(claim && { claim }) })
     replacement: |-
-      state.holders.set(name, { since: at, hasStarted: true }); countStart(state, at)
+      state.holders.set(name, { since: at, hasStarted: true, ...(claim && { claim }) }); countStart(state, at)

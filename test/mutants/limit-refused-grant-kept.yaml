@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/limit/limiter.ts
     text: |-
-      else ctx.emit('released', name)
+      else if (!isAccepted) ctx.emit('released', name)
     replacement: |-
-      else void name
+      else void isAccepted

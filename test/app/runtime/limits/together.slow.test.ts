@@ -149,14 +149,18 @@ describe('work that needs two limits', () => {
       expect(await waitOf('both', {}, 20_000)).toBeLessThan(20_000)
     }))
 
-  it('does not deadlock with its own kind, once all have given way as often as they do', () =>
+  // By then all have given way as often as they do. The urgent job makes one give way again, and get `b` before `a`.
+  it.each([11, 13, 15])('does not deadlock with its own kind, if an urgent job comes after %i s', (seconds) =>
     withQueue('fn', { both: [a, b], a: [a], b: [b] }, async ({ fill, calls, cluster }) => {
       await fill('a', { count: 20, ms: 1_000 })
       await fill('b', { count: 20, ms: 1_370 })
-      await fill('both', { count: 20, ms: 100 })
+      await fill('both', { count: 4, ms: 100 })
+      await cluster.clock.sleep(seconds * 1_000)
+      await fill('a', { count: 1, ms: 10 }, () => ({ priority: 1 }))
       await cluster.clock.sleep('1m')
-      expect(calls.all).toHaveLength(60)
-    }))
+      expect(calls.all).toHaveLength(45)
+    }),
+  )
 
   it.each(['task', 'whole run'] as const)('says what it waits for, and what it holds meanwhile: a %s', (form) =>
     withQueue(form, { both: [a, b], a: [a], b: [b] }, async ({ app, cluster, fill, waitOf }) => {

@@ -12,7 +12,7 @@
 
 import { hash } from '../../entity/rows.js'
 import { type Combination, type Demand, isOrdered } from '../../limit/protocol.js'
-import type { Holder } from './permit-index.js'
+import { type Holder, permitIndexOf } from './permit-index.js'
 import { isWaiter, limitsOf, type NeededLimit, neededPermitsOf } from './permit-state.js'
 import type { Permit, RunState } from './run.js'
 
@@ -40,6 +40,7 @@ export function combinationOf(run: RunState, step: Holder, limit: string): Combi
 
 /** Returns the request with which the work is in a queue, if it must give its other permits back now. */
 export function requestToGiveWayFor(run: RunState, step: Holder): Permit | undefined {
+  if (permitIndexOf(run).of(step).length < 2) return undefined
   const queued = queuedPermitOf(run, step)
   if (queued === undefined || queued.graceUntil !== undefined) return undefined
   const isWanted = returnablePermitsOf(run, step).some((permit) => mustGiveBack(run, permit, demandOf(permit)))
