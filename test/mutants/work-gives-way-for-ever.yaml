@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/state/give-way.ts
     text: |-
-      const GIVE_WAY_MAX = 4
+      toAny: 4
     replacement: |-
-      const GIVE_WAY_MAX = 4_000
+      toAny: 4_000

@@ -124,6 +124,19 @@ describe('a lookup that shares a rate with slow exports', () => {
       expect(await waitOf('lookup', { priority: 5 })).toBeLessThan(PROMPT_MS)
     }))
 
+  it('does not wait for them after bursts, while a less urgent job waits for a renderer', () => {
+    const limits = { export: [provider, renderer], lookup: [provider], preview: [renderer] }
+    return withQueue('fn', limits, async ({ fill, calls, cluster }) => {
+      await fill('export', { count: 30, ms: 10_000 })
+      for (const burst of upTo(8)) {
+        await fill('preview', { count: 1, ms: 100 }, () => ({ priority: 5 }))
+        await fill('lookup', { count: 15, ms: 10 })
+        await cluster.clock.sleep('4700ms')
+        expect(calls.labels.filter((label) => label === 'lookup')).toHaveLength(15 * burst)
+      }
+    })
+  })
+
   it('keeps its turn at the rate while the exports return to it one by one', () => {
     const slow = limit('provider', { rate: { count: 1, per: '1s' } })
     const one = limit('renderer', { concurrency: 1 })
@@ -147,6 +160,18 @@ describe('work that needs two limits', () => {
       await fill('a', { count: 60, ms: 1_000 })
       await fill('b', { count: 60, ms: 1_370 })
       expect(await waitOf('both', {}, 20_000)).toBeLessThan(20_000)
+    }))
+
+  it('does not starve under a trickle of urgent work either', () =>
+    withQueue('fn', { both: [a, b], a: [a], b: [b] }, async ({ fill, calls, cluster }) => {
+      await fill('a', { count: 70, ms: 3_100 })
+      await fill('b', { count: 30, ms: 7_300 })
+      await fill('both', { count: 1, ms: 10 })
+      for (let seconds = 0; seconds < 200 && !calls.labels.includes('both'); seconds++) {
+        await fill('a', { count: 1, ms: 10 }, () => ({ priority: 1 }))
+        await cluster.clock.sleep('1s')
+      }
+      expect(calls.labels).toContain('both')
     }))
 
   // By then all have given way as often as they do. The urgent job makes one give way again, and get `b` before `a`.
@@ -220,7 +245,8 @@ describe('in an app whose upgrade from 0.7.0 is not finalized', () => {
       await fill('lookup', { count: 20, ms: 10 })
       await fill('export', { count: 20, ms: 700 }, () => ({ priority: 5 }))
       await cluster.clock.sleep('40s')
-      expect({ calls: calls.all.length, perSecond: calls.startsPer(1_000) }).toEqual({ calls: 66, perSecond: 5 })
+      expect(calls.all).toHaveLength(66)
+      expect(calls.peak('export')).toBe(2)
       expect(await limitsOf(cluster.db)).toEqual([])
     }))
 })

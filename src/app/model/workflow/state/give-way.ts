@@ -16,13 +16,10 @@ import { type Holder, permitIndexOf } from './permit-index.js'
 import { isWaiter, limitsOf, type NeededLimit, neededPermitsOf } from './permit-state.js'
 import type { Permit, RunState } from './run.js'
 
-const GIVE_WAY_MAX = 4
-
-/**
- * How long returning work waits in a queue before it gives way again. Its request has just made that limit's idle holders
- * give way, which takes a few commits. If it gave up its own permit meanwhile, the two sides would only swap.
- */
-export const GRACE_MS = 50
+/** Urgent work has a bound too. Even a trickle of it could otherwise starve work whose other limit has a long queue. */
+const GIVE_WAY_MAX = { toAny: 4, toUrgent: 12 }
+const GRACE_MS = 50
+const RATE_GRACE_MS_MAX = 1_000
 
 /** Returns what a request for this limit says about the others, or undefined if the work will not give way. */
 export function combinationOf(run: RunState, step: Holder, limit: string): Combination | undefined {
@@ -38,6 +35,22 @@ export function combinationOf(run: RunState, step: Holder, limit: string): Combi
   return { otherLimits: others.map(({ id }) => hash(id)), kind, ...(isReturning && { isReturning }) }
 }
 
+/**
+ * Returns how long work that has just been queued with this request keeps its other permits in any case. Only returning work
+ * has such a grace period.
+ */
+export function graceMsOf(run: RunState, { node: step, limit }: Permit): number | undefined {
+  if (timesGivenWay(run, step) === 0) return undefined
+  // Its request has just made the limit's idle holders give way, which takes a few commits. If it gave up its own permits
+  // meanwhile, the two sides would only swap.
+  const rate = limitsOf(run, step).find(({ id }) => id === limit)?.spec.settings.rate
+  const holdsNoStarts = returnablePermitsOf(run, step).every(({ grant }) => grant?.hasConcurrency)
+  if (rate === undefined || !holdsNoStarts) return GRACE_MS
+  // A rate has room again within its period. Without this wait, each burst on it would move a whole backlog to its queue and
+  // back, until that backlog no longer gives way.
+  return GRACE_MS + Math.min(rate.perMs, RATE_GRACE_MS_MAX)
+}
+
 /** Returns the request with which the work is in a queue, if it must give its other permits back now. */
 export function requestToGiveWayFor(run: RunState, step: Holder): Permit | undefined {
   if (permitIndexOf(run).of(step).length < 2) return undefined
@@ -51,11 +64,11 @@ export function requestToGiveWayFor(run: RunState, step: Holder): Permit | undef
 export function mustGiveBack(run: RunState, permit: Permit, demand: Demand | undefined): boolean {
   const queued = queuedPermitOf(run, permit.node)
   if (queued === undefined || demand === undefined) return false
-  if (demand.isUrgent) return true
   if (demand.sharedLimits.includes(hash(queued.limit))) return false
   const order = limitsOf(run, permit.node).map(({ id }) => id)
   const isInOrder = order.indexOf(permit.limit) < order.indexOf(queued.limit)
-  return !isInOrder || timesGivenWay(run, permit.node) < GIVE_WAY_MAX
+  const timesMax = demand.isUrgent ? GIVE_WAY_MAX.toUrgent : GIVE_WAY_MAX.toAny
+  return !isInOrder || timesGivenWay(run, permit.node) < timesMax
 }
 
 /** Returns the granted permits that the work releases when it gives way. */
