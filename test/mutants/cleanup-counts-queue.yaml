@@ -1,0 +1,11 @@
+breaks: the time in a queue does not count toward cleanupTimeout
+standsFor: a lock that is never released, because its run was cancelled in a backlog
+killedBy:
+  simulation: delays
+  seed: 1
+edits:
+  - file: src/app/model/workflow/reducers/cleanup-clock.ts
+    text: |-
+      if (mayBeQueued) stopCleanupClock(run, at)
+    replacement: |-
+      if (mayBeQueued) startCleanupClock(run, at)

@@ -1,0 +1,11 @@
+breaks: an ending is put off only for signals that came within five seconds
+standsFor: an approval that is paid a minute after its deadline, because of a backlog
+killedBy:
+  simulation: delays
+  seed: 4
+edits:
+  - file: src/app/model/workflow/reducers/deadlines.ts
+    text: |-
+      (spec.notBefore ?? dueTimeOf(spec, startedAt ?? updatedAt))
+    replacement: |-
+      nowMs
