@@ -58,7 +58,7 @@ export async function simulateDelays(job: EntityJob): Promise<EntityOutcome> {
   const run = joinOutcomes(calm.run, disturbed.run)
   if (run.violation !== null) return { ...run, violation: `${run.violation}\nunder ${JSON.stringify(conditions)}` }
 
-  const hasMoved = conditions.holds.some(({ moveBefore, moveDuring }) => (moveBefore ?? moveDuring) !== undefined)
+  const hasMoved = conditions.holds.some(movesShards)
   const events: string[] = []
   const problems: string[] = []
   for (const [at, { scenario }] of starts.entries()) {
@@ -76,6 +76,11 @@ export async function simulateDelays(job: EntityJob): Promise<EntityOutcome> {
   problems.push(...checkReference())
   const counts = Object.fromEntries(totals([run.counts, ...events.map((event) => ({ [event]: 1 }))]))
   return { ...run, counts, violation: problems.length === 0 ? null : problems.join('\n') }
+}
+
+/** A pause makes the hosts release their shards and claim them again, like a takeover. */
+function movesShards({ hold, moveBefore, moveDuring }: Conditions['holds'][number]): boolean {
+  return hold === 'pause' || moveBefore !== undefined || moveDuring !== undefined
 }
 
 function randomConditions(random: SeededRandom): Conditions {
