@@ -14,7 +14,7 @@ import {
 import type { World } from '../entities/world.js'
 import { compute, type NodeModel, SKIPPED } from '../workflows/oracle.js'
 import { type Job, LimitChecker, type LimitName, Outside, POOL_CONCURRENCY, RATE } from './outside.js'
-import { DEADLINE_MS, type Scenario } from './scenario.js'
+import { type Cue, DEADLINE_MS } from './script.js'
 
 /** The three timeouts are shorter than a disturbance. A flaky step needs both of its attempts. */
 export const STEP_OPTIONS = { timeout: '12s', maxAttempts: 2, backoff: { initial: 300 } } as const
@@ -25,6 +25,18 @@ const RUN_TIMEOUT_MS = 15_000
 interface Order {
   readonly id: string
   readonly job: Job
+}
+
+/** What the body of a function can use of the simulation. */
+export interface Setting {
+  readonly code: Code
+  readonly outside: Outside
+}
+
+/** What the app needs of a scenario. A graph has no body. */
+interface Program {
+  readonly script: readonly Cue[]
+  body?(ctx: WorkflowContext<unknown>, input: unknown, setting: Setting): PromiseLike<unknown>
 }
 
 export class Code {
@@ -62,7 +74,7 @@ export class Code {
 
   readonly #world: World
   readonly #checker: LimitChecker
-  readonly #runs = new Map<string, { readonly scenario: Scenario; readonly outside: Outside }>()
+  readonly #runs = new Map<string, { readonly program: Program; readonly outside: Outside }>()
 
   constructor(world: World, { slots }: { slots: number }) {
     this.#world = world
@@ -106,9 +118,9 @@ export class Code {
   }
 
   /** Must be called before a run with this id starts. */
-  register(id: string, scenario: Scenario): Outside {
-    const outside = new Outside(this.#world, this.#checker, scenario.script)
-    this.#runs.set(id, { scenario, outside })
+  register(id: string, program: Program): Outside {
+    const outside = new Outside(this.#world, this.#checker, program.script)
+    this.#runs.set(id, { program, outside })
     return outside
   }
 
@@ -123,9 +135,9 @@ export class Code {
 
   #defineFunction(name: string, options: { onFailure: 'wait' | 'fail'; runTimeout?: number; limit?: Limit }) {
     return workflow(name, { ...this.#functionOptions(), ...options }, (ctx: WorkflowContext<unknown>, input) => {
-      const { scenario, outside } = this.#runs.get(ctx.runId)!
-      if (scenario.workflow === 'graph') throw new Error(`${ctx.runId} is the id of a graph`)
-      return scenario.body(ctx, input, { code: this, outside })
+      const { program, outside } = this.#runs.get(ctx.runId)!
+      if (program.body === undefined) throw new Error(`${ctx.runId} is the id of a graph`)
+      return program.body(ctx, input, { code: this, outside })
     })
   }
 

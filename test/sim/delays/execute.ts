@@ -2,9 +2,9 @@
 import type { Step, WorkflowContext } from '../../../src/app/index.js'
 import { type Input, Interpreter, type Receipt, type Request, type Steps } from '../functions/interpreter.js'
 import { type Program, UPDATE } from '../functions/programs.js'
-import { STEP_OPTIONS } from './code.js'
+import { type Setting, STEP_OPTIONS } from './code.js'
 import type { Job, LimitName } from './outside.js'
-import { DEADLINE_MS, type Setting } from './scenario.js'
+import { DEADLINE_MS } from './script.js'
 
 /** The ways to wait for a message until a deadline. */
 export const WAIT_FORMS = [

@@ -1,7 +1,8 @@
 /** Gives scripts to the random graphs of the simulation of workflows. */
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { randomGraph } from '../workflows/oracle.js'
-import { type Cue, type GraphScenario, lateCue, type Message } from './scenario.js'
+import type { GraphScenario } from './scenario.js'
+import { type Cue, lateCue, type Message } from './script.js'
 
 export function randomGraphScenario(random: SeededRandom): GraphScenario {
   let program = randomGraph(random)

@@ -2,7 +2,7 @@
 import { NonRetryableError, type TaskContext } from '../../../src/app/index.js'
 import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
-import type { Cue } from './scenario.js'
+import type { Cue } from './script.js'
 
 export const POOL_CONCURRENCY = 3
 export const RATE = { count: 3, per: 600 }

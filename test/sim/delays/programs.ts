@@ -14,7 +14,8 @@ import {
   type Work,
 } from '../functions/programs.js'
 import { ABORT, type Ending, execute, NEVER_MS, type Plan, WAIT_FORMS, type WaitForm, waitNameOf } from './execute.js'
-import { type Action, type Cue, type FunctionScenario, LATE_MS, lateCue, type Message, type Point } from './scenario.js'
+import type { FunctionScenario } from './scenario.js'
+import { type Action, type Cue, LATE_MS, lateCue, type Message, type Point } from './script.js'
 
 /** How many waits with a deadline a program may have before its ending, because each takes many seconds. */
 const WAITS_MAX = 2

@@ -4,16 +4,9 @@ import * as recipes from '../../../docs/snippets/workflows/recipes.js'
 import { review, tally } from '../../../docs/snippets/workflows/tickets.js'
 import type { TaskContext, WorkflowContext } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import {
-  type Action,
-  type Cue,
-  DEADLINE_MS,
-  type FunctionScenario,
-  lateCue,
-  type Message,
-  type Point,
-  type Setting,
-} from './scenario.js'
+import type { Setting } from './code.js'
+import type { FunctionScenario } from './scenario.js'
+import { type Action, type Cue, DEADLINE_MS, lateCue, type Message, type Point } from './script.js'
 
 interface Recipe extends Partial<Pick<FunctionScenario, 'input' | 'racesTimer'>> {
   readonly definition: object
@@ -128,10 +121,12 @@ function contextForRecipe(ctx: WorkflowContext<unknown>, { code, outside }: Sett
       const body = rest.at(-1) as (step: TaskContext) => unknown
       const options = { ...(rest.length > 1 && (rest[0] as object)), limit: code.limits.pool }
       return ctx.step(name, options, async (step) => {
-        const result = await body(step)
-        // These recipes return what they have sent. The others return counts of a log that all runs share, or random ids.
-        const isComparable = typeof result === 'string' && name !== 'ask'
-        await outside.work(step, { site: isComparable ? result : name, durationMs: 50, limits: ['pool'] })
+        const returned = await body(step)
+        // Most steps return what they have sent. The length of a log that all seeds share would make one seed depend on another.
+        const result = typeof returned === 'string' ? returned : undefined
+        // The request of `ask` has a random id.
+        const site = name === 'ask' ? name : (result ?? name)
+        await outside.work(step, { site, durationMs: 50, limits: ['pool'] })
         return result
       })
     },

@@ -4,7 +4,8 @@ import type { World } from '../entities/world.js'
 import type { Code } from './code.js'
 import { PARALLEL_MARK } from './execute.js'
 import type { Outside } from './outside.js'
-import type { Action, Cancel, Cue, Message, Scenario } from './scenario.js'
+import type { Scenario } from './scenario.js'
+import type { Action, Cancel, Cue, Message } from './script.js'
 
 /** A trial looks at its run soon after the run's code has done something, and then less and less often. */
 const POLL_MS = { min: 100, max: 2_500 }
