@@ -1,6 +1,7 @@
 // These tests run a whole cluster on virtual time, so a crash takes a moment.
 import { simulate, testEntity } from 'holdfast-server/testing'
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { z } from 'zod'
 import * as definitions from './app.js'
 import { assistant, mail } from './assistant.js'
 import { answer, Chat, HISTORY_BYTES_MAX } from './chat.js'
@@ -14,6 +15,19 @@ vi.setConfig({ testTimeout: 60_000 })
 afterEach(() => vi.restoreAllMocks())
 
 const textOf = ({ parts }: ChatMessage) => parts.map((part) => (part.type === 'text' ? part.text : '')).join('')
+
+/** Replaces parts of what the scripted model streams. */
+function rewriteReplies(rewrite: (part: { type: string }) => object[]): void {
+  const { doStream } = scriptedModel
+  vi.spyOn(scriptedModel, 'doStream').mockImplementation(async (options) => {
+    const rewriting = new TransformStream({
+      transform(part, controller) {
+        for (const each of rewrite(part)) controller.enqueue(each)
+      },
+    })
+    return { stream: (await doStream(options)).stream.pipeThrough(rewriting) }
+  })
+}
 
 async function openApp(cluster: ReturnType<typeof simulate>) {
   const host = await cluster.host({ name: 'chat', modules: [definitions] })
@@ -56,6 +70,32 @@ describe('an answer', () => {
       await host.restart()
       expect(textOf(await storedAnswer())).toBe(INTRODUCTION)
       expect(modelCalls).toHaveBeenCalledTimes(2)
+    }))
+
+  it('keeps an emoji that the provider sends in two halves', () =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      const halves = '😀'.split('').map((delta) => ({ type: 'text-delta', id: 'text', delta }))
+      rewriteReplies((part) => (part.type === 'text-end' ? [...halves, part] : [part]))
+      await chat.ask('q1', 'Hello')
+      expect(textOf(await storedAnswer())).toBe(`${INTRODUCTION}😀`)
+    }))
+
+  it('ends after a deploy that allows fewer model calls than it has made', () =>
+    inSimulation(async ({ host, app, chat, storedAnswer, approvalOf }) => {
+      const email = { toolName: 'sendEmail', input: '{"to":"bob@example.com","text":"Hello"}' }
+      let replies = 0
+      rewriteReplies((part) => {
+        if (part.type !== 'finish') return [part]
+        replies++
+        return replies === 2 ? [{ type: 'tool-call', toolCallId: 'second', ...email }, part] : [part]
+      })
+      const { runId } = await chat.ask('q1', 'The weather?')
+      const question = await approvalOf(runId)
+      host.crash()
+      vi.spyOn(assistant, 'maxModelCalls', 'get').mockReturnValue(1)
+      await host.restart()
+      await app.getRun(answer, runId).signal('approve', false, { question })
+      expect((await storedAnswer()).metadata).toEqual({ status: 'completed' })
     }))
 
   it('keeps its text so far when it is stopped', () =>
@@ -116,8 +156,40 @@ describe('a tool call', () => {
       })
     }))
 
+  it.each(['length', 'content-filter'])('does not run if its reply has ended with %s', (unified) =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      const execute = vi.spyOn(assistant.tools.weather, 'execute')
+      rewriteReplies((part) => [part.type === 'finish' ? { ...part, finishReason: { unified } } : part])
+      await chat.ask('q1', 'The weather?')
+      expect((await storedAnswer()).metadata).toEqual({ status: 'truncated' })
+      expect(execute).not.toHaveBeenCalled()
+    }),
+  )
+
+  it('does not run if its schema makes a value that JSON would change', () =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      const execute = vi.spyOn(assistant.tools.weather, 'execute')
+      const schema = z.object({ city: z.string().transform((city) => new Set([city])) })
+      vi.spyOn(assistant.tools.weather, 'inputSchema', 'get').mockReturnValue(schema as never)
+      await chat.ask('q1', 'The weather?')
+      expect((await storedAnswer()).metadata).toEqual({ status: 'failed' })
+      expect(execute).not.toHaveBeenCalled()
+    }))
+
+  it('of a generator has its last value as the result', () =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      vi.spyOn(assistant.tools.weather, 'execute').mockImplementation(async function* () {
+        yield { celsius: 0, sky: 'unknown' }
+        yield { celsius: 5, sky: 'grey' }
+      })
+      await chat.ask('q1', 'The weather?')
+      const output = { celsius: 5, sky: 'grey' }
+      expect((await storedAnswer()).parts).toContainEqual(expect.objectContaining({ output }))
+    }))
+
   it.each([
     ['is larger than a chunk', 'x'.repeat(100_000)],
+    ['has the key __proto__', JSON.parse('{"__proto__":1}')],
     ['has half an emoji', '😀'.slice(0, 1)],
   ])('whose result %s does not fail the answer', (_, sky) =>
     inSimulation(async ({ chat, storedAnswer }) => {

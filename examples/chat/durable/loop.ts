@@ -54,23 +54,26 @@ export async function runAgent(ctx: Context, agent: Agent, { user, messages }: Q
   /** What the model and the tools have said in this answer. */
   let exchange: ModelMessage[] = []
   const options = { limit: agent.limits, heartbeatTimeout: agent.silenceTimeout, maxAttempts: 3 }
-  for (let calls = 0; calls < agent.maxModelCalls; calls++) {
+  for (let modelCalls = 1; ; modelCalls++) {
     const exchangeSoFar = exchange
     await show(ctx, { type: 'start-step' }, statusChunk('queued'))
     const reply = await ctx.step(MODEL_STEP, options, async (step) => {
       const history = await convertToModelMessages(messages, { tools: agent.tools })
       const reply = await callModel(agent, [...history, ...exchangeSoFar], step)
-      // The step decides on approvals, so that a deploy which changes them does not change the course of an open run.
-      return { ...reply, calls: reply.calls.map((call) => ({ ...call, needsApproval: needsApproval(agent, call) })) }
+      // The step reads these settings, so that a deploy which changes them does not change the past of an open run.
+      const calls = reply.calls.map((call) => ({ ...call, needsApproval: needsApproval(agent, call) }))
+      return { ...reply, calls, isLast: modelCalls >= agent.maxModelCalls }
     })
+    // Like the SDK, run no tool of a reply that its length or the provider's filter has ended.
+    if (reply.finishReason !== 'stop' && reply.finishReason !== 'tool-calls') return 'truncated'
     if (reply.calls.length === 0) return reply.finishReason === 'stop' ? 'completed' : 'truncated'
 
     // The SDK has answered invalid calls itself, with an error from which the model can learn.
     const valid = reply.calls.filter((call) => !call.invalid)
     const results = await Promise.all(valid.map((call) => answerToolCall(ctx, agent, user, call)))
+    if (reply.isLast) return 'truncated'
     exchange = [...exchange, ...reply.messages, { role: 'tool', content: results }]
   }
-  return 'truncated'
 }
 
 /** The SDK has deprecated a tool's own `needsApproval`. If a tool has it, even as a function, every call waits. */
@@ -121,7 +124,10 @@ async function askForApproval(ctx: Context, toolCallId: string): Promise<boolean
 async function runTool({ tools }: Agent, { toolCallId, toolName, input }: ToolCall, user: string, step: TaskContext) {
   const { execute, toModelOutput } = tools[toolName] ?? {}
   if (execute === undefined) throw new Error(`the tool ${toolName} has no \`execute\`; give it one`)
-  const result = await execute(input, { toolCallId, messages: [], abortSignal: step.signal, context: { user, step } })
+  const returned = await execute(input, { toolCallId, messages: [], abortSignal: step.signal, context: { user, step } })
+  let result = returned
+  // A generator runs only while it is read. Its last value is the tool's result.
+  if (returned?.[Symbol.asyncIterator]) for await (const each of returned) result = each
   const value: JSONValue = toStorable(result ?? null)
   const output = (await toModelOutput?.({ toolCallId, input, output: result })) ?? { type: 'json' as const, value }
   return { shown: byteSizeOf(value) <= SHOWN_RESULT_BYTES_MAX ? value : 'The result is too large to keep.', output }

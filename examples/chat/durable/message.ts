@@ -10,9 +10,13 @@ const ANSWER_BYTES_MAX = 200_000
 
 export const byteSizeOf = (value: unknown) => Buffer.byteLength(JSON.stringify(value))
 
-/** Returns a copy as plain JSON. Holdfast stores neither instances of classes, nor strings with half an emoji. */
+/** Returns a copy as plain JSON. Holdfast stores no instances of classes, no half of an emoji, and no key `__proto__`. */
 export function toStorable<T>(value: T): T {
-  return JSON.parse(JSON.stringify(value, (_, field) => (typeof field === 'string' ? field.toWellFormed() : field)))
+  const json = JSON.stringify(value, (key, field) => {
+    if (key === '__proto__') return undefined
+    return typeof field === 'string' ? field.toWellFormed() : field
+  })
+  return JSON.parse(json)
 }
 
 export function statusChunk(status: AnswerStatus): UIMessageChunk {

@@ -46,13 +46,19 @@ async function streamReply(settings: ModelSettings, messages: ModelMessage[], st
     onError() {}, // The step throws the error, so the SDK need not log it.
   })
 
+  /** A delta can end inside an emoji. The first half cannot be stored, so it waits for the next delta. */
+  let halfEmoji = ''
   // `streamText` throws neither when the provider fails, nor when it is aborted, nor when the response just ends.
   const checked = new TransformStream<TextStreamPart<ToolSet>>({
     transform(part, controller) {
       if (part.type === 'error') throw part.error
       if (part.type === 'abort') throw step.signal.reason
       if (part.type === 'finish' && isCutOff(part)) throw new Error('the response has ended before the reply')
-      controller.enqueue(part)
+      if (part.type === 'tool-call') expectJson(part.input, part.toolName)
+      if (part.type !== 'text-delta') return controller.enqueue(part)
+      const text = halfEmoji + part.text
+      halfEmoji = /[\ud800-\udbff]$/.exec(text)?.[0] ?? ''
+      controller.enqueue({ ...part, text: text.slice(0, text.length - halfEmoji.length) })
     },
   })
   const stream = result.stream.pipeThrough(checked)
@@ -68,6 +74,16 @@ async function streamReply(settings: ModelSettings, messages: ModelMessage[], st
     finishReason: await result.finishReason,
     calls: calls.map(({ toolCallId, toolName, input, invalid }) => ({ toolCallId, toolName, input, invalid })),
   }
+}
+
+/** A tool's input is shown and stored as JSON. So a `Date` from its schema would arrive as a string, and a `Set` as `{}`. */
+function expectJson(input: unknown, toolName: string): void {
+  if (typeof input !== 'object' || input === null) return
+  if (!Array.isArray(input) && ![Object.prototype, null].includes(Object.getPrototypeOf(input))) {
+    const problem = `the inputSchema of ${toolName} makes a ${input.constructor.name}, which is not JSON`
+    throw new NonRetryableError(`${problem}; convert the value in \`execute\` instead`)
+  }
+  for (const field of Object.values(input)) expectJson(field, toolName)
 }
 
 /** A provider that has finished says why. Some packages report a response that just ends as `other`. */
