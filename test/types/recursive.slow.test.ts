@@ -21,7 +21,23 @@ const SHAPES = [
   ["IndexRow<{ meta: Json }, { on: []; include: ['meta.a.b'] }>['meta.a.b']", 'Json | undefined'],
 ] as const
 
+/** Functions that compile with 0.7.0, and so must go on compiling. */
+const STABLE = [
+  '(x: Immutable<any>): Box => x',
+  '<T>(x: Immutable<T[]>): Immutable<T> => x[0]',
+  '<T>(x: Immutable<[T]>): Immutable<T> => x[0]',
+  '<T>(x: Immutable<[T, string]>): Immutable<T> => x[0]',
+  '<T>(x: Immutable<[T, 1, 2, 3]>): Immutable<T> => x[0]',
+  '<T>(x: Immutable<[T, string?]>): Immutable<T> => x[0]',
+  '<T>(x: Immutable<T>): Immutable<[T, ...T[]]> => [x]',
+  '<T extends Box[]>(x: Immutable<T>): number => x[0].n',
+  '<T extends [Box, string]>(x: Immutable<T>): number => x[0].n',
+  '<T extends unknown[]>(x: Immutable<[string, ...T]>): string => x[0]',
+  "(x: Immutable<[number, number] & { unit: 'm' }>): 'm' => x.unit",
+]
+
 const CASES = [
+  ...STABLE.map((code) => ({ title: `${code} compiles`, program: `${PRELUDE}\nexport const f = ${code}` })),
   ...Object.entries(SAMPLES).map(([name, sample]) => ({
     title: `every part of the API accepts ${name}`,
     program: programWith(sample),

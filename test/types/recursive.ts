@@ -9,8 +9,7 @@ export const SAMPLES = {
     interface Fields { [key: string]: Value }`,
   'a tree with maps and sets':
     'interface Value { at: Date; children: Value[]; named: Map<string, Value>; seen: Set<Value> }',
-  'an expression of tuples':
-    "type Value = number | ['not', Value] | ['if', Value, Value, Value?] | ['sum', ...Value[]]",
+  'tuples that hold arrays and objects': "type Value = number | ['sum', Value[]] | ['not', { of: Value }]",
   "Zod's json()": `const schema = z.json()
     type Value = z.infer<typeof schema>`,
   "Valibot's lazy()": `import * as v from 'valibot'
