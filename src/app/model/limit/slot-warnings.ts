@@ -51,7 +51,7 @@ function describeSharedLimit(task: LimitedTask, { limit, user }: { limit: string
   const name = nameWithoutVersion(task)
   const problem = `${name} keeps its permit of the limit ${limit} while it waits because of its concurrencyPerHost, so its backlog can hold up ${user}`
   const ownLimit = `limit('${name}-slots', { concurrency: ${task.concurrencyPerHost} })`
-  return `${problem}; add ${ownLimit} to the limits of ${name}. That counts across all hosts, so to use several, raise it and remove concurrencyPerHost`
+  return `${problem}; add ${ownLimit} to the limits of ${name}. That counts across all hosts, so to use several, raise it and remove concurrencyPerHost. Jobs that are queued already keep their limits`
 }
 
 function nameWithoutVersion({ id }: LimitUser): string {
