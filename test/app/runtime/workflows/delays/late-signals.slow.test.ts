@@ -1,6 +1,7 @@
 /** No signal or update overtakes what has happened over five seconds before it, however far its run is behind. */
 import { describe, expect, it } from 'vitest'
 import { graph, type Run, task, type WorkflowContext } from '../../../../../src/app/index.js'
+import { errorOf } from '../../entities/fixtures.js'
 import { commitsOf, DELAYS, type Delay, type Setup, useFirstFormat, withFlow } from './fixtures.js'
 
 type Handler = (ctx: WorkflowContext<unknown>, input: unknown) => Promise<unknown>
@@ -201,6 +202,37 @@ describe('a graph in a paused app', () => {
       await expect(run.signal('approve', true)).rejects.toMatchObject({ code: 'EXPIRED' })
       await resume()
       expect(await run.result()).toBe('expired')
+    }
+    return withFlow(WAITS['a timeout'], check, { modules: [claim, decide] })
+  })
+})
+
+describe('a graph that reaches a wait only after its date', () => {
+  const decide = task('decide', (_, isApproved: unknown, _other: null) => verdictOf(isApproved))
+  const ask = task('ask', () => {})
+  const claim = graph('claim', { shards: 1 }, (w, dueMs: number) => {
+    const approval = w.after(w.run(ask)).waitForSignal('approve', { timeout: new Date(dueMs) })
+    return w.run(decide, w.optional(approval), null)
+  })
+
+  it.each([
+    ['takes a signal that came before that date', { sentMs: 9_000 }, ['no error', 'approved']],
+    ['rejects a signal that comes long after that date', { sentMs: 51_000 }, ['EXPIRED', 'expired']],
+    [
+      'rejects a signal that is scheduled for long after that date',
+      { sentMs: 0, atMs: 51_000 },
+      ['EXPIRED', 'expired'],
+    ],
+  ])('%s', (_, { sentMs, atMs }: { sentMs: number; atMs?: number }, expected) => {
+    const check = async ({ app, cluster, addHost }: Setup) => {
+      const run = await app.start(claim, app.nowMs() + 10_000)
+      const options = atMs === undefined ? {} : { at: new Date(app.nowMs() + atMs) }
+      await cluster.clock.sleep(sentMs)
+      const [reply] = (await errorOf(run.signal('approve', true, options))).split(':')
+      await cluster.clock.sleep('1m')
+      await addHost([ask])
+      await cluster.clock.sleep('5s')
+      expect([reply, await run.result()]).toEqual(expected)
     }
     return withFlow(WAITS['a timeout'], check, { modules: [claim, decide] })
   })
