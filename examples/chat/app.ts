@@ -10,7 +10,10 @@ export { answer, Chat, Quota }
 const isUser = ({ caller }: { caller: string | null }) => caller !== null
 const ownsChat = ({ caller, id }: HttpAccess) => caller === userOf(id)
 
-/** The quota is spent before the command runs, so a refused question creates neither a chat nor a run. */
+/**
+ * The quota is spent before the command runs, so a question beyond it creates neither a chat nor a run.
+ * In return, a request also counts if the chat then refuses it, or if it repeats an earlier one.
+ */
 async function mayAsk(access: HttpAccess): Promise<boolean> {
   if (!ownsChat(access)) return false
   await access.app.entity(Quota, tenantOf(userOf(access.id))).spend()

@@ -166,11 +166,41 @@ describe('a tool call', () => {
     }),
   )
 
-  it('does not run if its schema makes a value that JSON would change', () =>
+  it('gets the value that its schema makes of the input', () =>
     inSimulation(async ({ chat, storedAnswer }) => {
       const execute = vi.spyOn(assistant.tools.weather, 'execute')
       const schema = z.object({ city: z.string().transform((city) => new Set([city])) })
       vi.spyOn(assistant.tools.weather, 'inputSchema', 'get').mockReturnValue(schema as never)
+      await chat.ask('q1', 'The weather?')
+      expect((await storedAnswer()).metadata).toEqual({ status: 'completed' })
+      expect(execute).toHaveBeenCalledExactlyOnceWith({ city: new Set(['Oslo']) }, expect.anything())
+    }))
+
+  it.each([
+    {
+      change: 'changed its schema',
+      sendEmail: { ...assistant.tools.sendEmail, inputSchema: z.object({ recipient: z.email() }) },
+      errorText: 'The tool no longer accepts this input.',
+    },
+    { change: 'removed its tool', sendEmail: undefined, errorText: 'The tool no longer exists.' },
+  ])('does not run if a deploy has $change before the approval', ({ sendEmail, errorText }) =>
+    inSimulation(async ({ host, app, chat, storedAnswer, approvalOf }) => {
+      const send = vi.spyOn(mail, 'send').mockResolvedValue()
+      const { runId } = await chat.ask('q1', 'Send an email')
+      const question = await approvalOf(runId)
+      host.crash()
+      vi.spyOn(assistant, 'tools', 'get').mockReturnValue((sendEmail ? { sendEmail } : {}) as never)
+      await host.restart()
+      await app.getRun(answer, runId).signal('approve', true, { question })
+      expect((await storedAnswer()).parts).toContainEqual(expect.objectContaining({ errorText }))
+      expect(send).not.toHaveBeenCalled()
+    }),
+  )
+
+  it('does not run if another call of its reply has the same id', () =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      const execute = vi.spyOn(assistant.tools.weather, 'execute')
+      rewriteReplies((part) => (part.type === 'tool-call' ? [part, part] : [part]))
       await chat.ask('q1', 'The weather?')
       expect((await storedAnswer()).metadata).toEqual({ status: 'failed' })
       expect(execute).not.toHaveBeenCalled()
@@ -190,6 +220,7 @@ describe('a tool call', () => {
   it.each([
     ['is larger than a chunk', 'x'.repeat(100_000)],
     ['has the key __proto__', JSON.parse('{"__proto__":1}')],
+    ['is nested 200 levels deep', JSON.parse('['.repeat(200) + ']'.repeat(200))],
     ['has half an emoji', '😀'.slice(0, 1)],
   ])('whose result %s does not fail the answer', (_, sky) =>
     inSimulation(async ({ chat, storedAnswer }) => {
@@ -206,6 +237,36 @@ describe('a tool call', () => {
       await storedAnswer()
       await chat.ask('q2', 'And the weather?')
       expect((await storedAnswer()).metadata).toEqual({ status: 'completed' })
+    }))
+})
+
+describe('regenerating', () => {
+  it.each(['has run', 'has failed', 'was stopped'])('is refused if it would erase an approved call that %s', (end) =>
+    inSimulation(async ({ app, clock, chat, storedAnswer, approvalOf }) => {
+      vi.spyOn(mail, 'send').mockImplementation(async () => {
+        if (end === 'has failed') throw new Error('the mail server is down')
+        if (end === 'was stopped') await chat.stop().then(() => clock.sleep('1s'))
+      })
+      await chat.ask('q1', 'The weather?')
+      await storedAnswer()
+      const { runId } = await chat.ask('q2', 'Send an email')
+      await app.getRun(answer, runId).signal('approve', true, { question: await approvalOf(runId) })
+      await storedAnswer()
+      await expect(chat.regenerate('q1')).rejects.toMatchObject({ code: 'HAS_APPROVED_CALL' })
+      await expect(chat.regenerate('q2')).rejects.toMatchObject({ code: 'HAS_APPROVED_CALL' })
+
+      await chat.ask('q3', 'And the weather?')
+      expect((await storedAnswer()).metadata).toEqual({ status: 'completed' })
+      await expect(chat.regenerate('q3')).resolves.toMatchObject({ turn: 4 })
+    }),
+  )
+
+  it('is allowed after a denial', () =>
+    inSimulation(async ({ app, chat, storedAnswer, approvalOf }) => {
+      const { runId } = await chat.ask('q1', 'Send an email')
+      await app.getRun(answer, runId).signal('approve', false, { question: await approvalOf(runId) })
+      await storedAnswer()
+      await expect(chat.regenerate('q1')).resolves.toMatchObject({ turn: 2 })
     }))
 })
 

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { assistant } from './assistant.js'
 import { runAgent } from './durable/loop.js'
 import { byteSizeOf, finishAnswer } from './durable/message.js'
-import type { ChatMessage, Ending } from './durable/stream.js'
+import { type ChatMessage, type Ending, hasApprovedCall } from './durable/stream.js'
 import { tenantOf } from './login.js'
 
 /** Every model call pays for the whole conversation, so this also bounds the cost of a question. */
@@ -98,6 +98,8 @@ export const Chat = entity(
         const index = ctx.state.messages.findLastIndex((message) => message.id === id && message.role === 'user')
         const part = ctx.state.messages[index]?.parts[0]
         if (part?.type !== 'text') throw new RejectedError('NO_SUCH_QUESTION')
+        const replaced = ctx.state.messages.slice(index) as ChatMessage[]
+        if (replaced.some(hasApprovedCall)) throw new RejectedError('HAS_APPROVED_CALL')
         return startTurn(ctx, { id, text: part.text, index })
       },
       // Unlike a cancel, a signal lets even a run that has not yet begun store its answer.

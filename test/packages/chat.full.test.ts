@@ -74,6 +74,24 @@ describe.runIf(canRun)('the template chat (needs Chromium and Node 22)', () => {
       expect(await deployment.run('npx holdfast logs chat')).not.toContain('mail sent')
     })
 
+    it('blames the length only for a question that is too long', async () => {
+      const other = await Tab.open(ann, `${deployment.url}/#${'x'.repeat(300)}`)
+      await other.sees('The question or the address of this page is not valid.')
+      await other.openNewChat()
+      await other.submit('x'.repeat(8_001))
+      await other.sees('A question can have up to 8,000 characters.')
+      await other.page.close()
+    })
+
+    it('keeps a draft in a new chat', async () => {
+      const other = await Tab.open(ann, tab.page.url())
+      await other.finalAnswer()
+      await other.field.fill('A draft')
+      await other.openNewChat()
+      expect(await other.field.inputValue()).toBe('A draft')
+      await other.page.close()
+    })
+
     it("keeps a user's conversations apart, and lists the latest first", async () => {
       await tab.openNewChat()
       await tab.ask('An email, please')
@@ -102,6 +120,10 @@ describe.runIf(canRun)('the template chat (needs Chromium and Node 22)', () => {
         texts: ['One moment, please.', lastCall('An email, please').text],
       })
       expect((await deployment.run('npx holdfast logs chat')).match(/mail sent/g)).toHaveLength(1)
+    })
+
+    it('does not offer to regenerate an answer with an approved call', async () => {
+      expect(await tab.page.getByRole('button', { name: 'Regenerate' }).count()).toBe(0)
     })
 
     it('goes on with an answer after a reload, and shows it in a second tab', async () => {

@@ -1,5 +1,6 @@
 // An agent's loop, in which each model call and each tool call is a step. The run's output is the answer's UI chunks.
 import {
+  asSchema,
   convertToModelMessages,
   type JSONValue,
   type ModelMessage,
@@ -42,10 +43,16 @@ interface Question {
 interface ToolCall {
   readonly toolCallId: string
   readonly toolName: string
+  /** As the model wrote it. */
   readonly input: unknown
   readonly needsApproval: boolean
 }
 
+/** A result has two forms: `shown` for the page, and `output` for the model. Both get an `errorText`. */
+type ToolOutcome = { shown: JSONValue; output: ToolResultPart['output'] } | { errorText: string }
+
+/** An entity's state, which will contain the result, can have 100 levels. */
+const RESULT_DEPTH_MAX = 64
 /** A larger result reaches the model, but neither the page nor later questions. A chunk can have 64 KiB. */
 const SHOWN_RESULT_BYTES_MAX = 16_000
 
@@ -95,18 +102,21 @@ async function answerToolCall(ctx: Context, agent: Agent, user: string, call: To
     await show(ctx, { type: 'tool-output-denied', toolCallId })
     return { ...part, output: { type: 'execution-denied' } }
   }
+  let outcome: ToolOutcome
   try {
     const options = { subject: toolCallId, timeout: '1m', maxAttempts: 3 } as const
-    const { shown, output } = await ctx.step(`tool ${toolName}`, options, (step) => runTool(agent, call, user, step))
-    await show(ctx, { type: 'tool-output-available', toolCallId, output: shown })
-    return { ...part, output }
+    outcome = await ctx.step(`tool ${toolName}`, options, (step) => runTool(agent, call, user, step))
   } catch (error) {
     if (!(error instanceof StepFailedError)) throw error
     // The error may reveal internals, so only the run's history has it.
-    const errorText = 'The tool has failed.'
-    await show(ctx, { type: 'tool-output-error', toolCallId, errorText })
-    return { ...part, output: { type: 'error-text', value: errorText } }
+    outcome = { errorText: 'The tool has failed.' }
   }
+  if ('errorText' in outcome) {
+    await show(ctx, { type: 'tool-output-error', toolCallId, errorText: outcome.errorText })
+    return { ...part, output: { type: 'error-text', value: outcome.errorText } }
+  }
+  await show(ctx, { type: 'tool-output-available', toolCallId, output: outcome.shown })
+  return { ...part, output: outcome.output }
 }
 
 async function askForApproval(ctx: Context, toolCallId: string): Promise<boolean> {
@@ -120,15 +130,28 @@ async function askForApproval(ctx: Context, toolCallId: string): Promise<boolean
   return approved
 }
 
-/** Returns the result in two forms: `shown` for the page, and `output` for the model. */
-async function runTool({ tools }: Agent, { toolCallId, toolName, input }: ToolCall, user: string, step: TaskContext) {
-  const { execute, toModelOutput } = tools[toolName] ?? {}
+async function runTool({ tools }: Agent, call: ToolCall, user: string, step: TaskContext): Promise<ToolOutcome> {
+  const { toolCallId, toolName } = call
+  // A deploy may have changed the tool since the model called it, for example while the call waited for its approval.
+  const tool = tools[toolName]
+  if (tool === undefined) return { errorText: 'The tool no longer exists.' }
+  const parsed = await asSchema(tool.inputSchema).validate?.(call.input)
+  if (parsed?.success === false) return { errorText: 'The tool no longer accepts this input.' }
+  const input = parsed ? parsed.value : call.input
+
+  const { execute, toModelOutput } = tool
   if (execute === undefined) throw new Error(`the tool ${toolName} has no \`execute\`; give it one`)
   const returned = await execute(input, { toolCallId, messages: [], abortSignal: step.signal, context: { user, step } })
   let result = returned
   // A generator runs only while it is read. Its last value is the tool's result.
   if (returned?.[Symbol.asyncIterator]) for await (const each of returned) result = each
-  const value: JSONValue = toStorable(result ?? null)
+  let value: JSONValue = toStorable(result ?? null)
+  if (isDeeperThan(RESULT_DEPTH_MAX, value)) value = 'The result is nested too deeply to keep.'
   const output = (await toModelOutput?.({ toolCallId, input, output: result })) ?? { type: 'json' as const, value }
   return { shown: byteSizeOf(value) <= SHOWN_RESULT_BYTES_MAX ? value : 'The result is too large to keep.', output }
+}
+
+function isDeeperThan(levels: number, value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return levels === 0 || Object.values(value).some((field) => isDeeperThan(levels - 1, field))
 }

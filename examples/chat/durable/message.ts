@@ -43,7 +43,8 @@ export async function finishAnswer(status: Ending, step: TaskContext): Promise<C
 function closePart(part: Part): Part {
   if (part.type === 'text' || part.type === 'reasoning') return { ...part, state: 'done' }
   if (!isToolUIPart(part) || part.state.startsWith('output-')) return part
-  const mayHaveRun = part.state === 'input-available' || part.approval?.approved
+  const approval = part.approval?.approved ? part.approval : undefined
+  const mayHaveRun = part.state === 'input-available' || approval !== undefined
   const errorText = mayHaveRun ? 'Interrupted. The tool may have run.' : 'Interrupted before the tool ran.'
-  return { ...part, state: 'output-error', input: part.input ?? {}, approval: undefined, errorText } as Part
+  return { ...part, state: 'output-error', input: part.input ?? {}, approval, errorText } as Part
 }

@@ -1,7 +1,10 @@
 // One call of a model, as the body of a step.
 import {
   APICallError,
+  asSchema,
   type FinishReason,
+  type FlexibleSchema,
+  jsonSchema,
   type LanguageModel,
   type ModelMessage,
   StreamProviderError,
@@ -54,7 +57,6 @@ async function streamReply(settings: ModelSettings, messages: ModelMessage[], st
       if (part.type === 'error') throw part.error
       if (part.type === 'abort') throw step.signal.reason
       if (part.type === 'finish' && isCutOff(part)) throw new Error('the response has ended before the reply')
-      if (part.type === 'tool-call') expectJson(part.input, part.toolName)
       if (part.type !== 'text-delta') return controller.enqueue(part)
       const text = halfEmoji + part.text
       halfEmoji = /[\ud800-\udbff]$/.exec(text)?.[0] ?? ''
@@ -69,21 +71,14 @@ async function streamReply(settings: ModelSettings, messages: ModelMessage[], st
   }
 
   const calls = (await result.toolCalls).filter((call) => !call.providerExecuted)
+  // The page would show two such calls as one, and so hide an approval.
+  const ids = new Set(calls.map((call) => call.toolCallId))
+  if (ids.size < calls.length) throw new Error('two tool calls of the reply have the same id')
   return {
     messages: await result.responseMessages,
     finishReason: await result.finishReason,
     calls: calls.map(({ toolCallId, toolName, input, invalid }) => ({ toolCallId, toolName, input, invalid })),
   }
-}
-
-/** A tool's input is shown and stored as JSON. So a `Date` from its schema would arrive as a string, and a `Set` as `{}`. */
-function expectJson(input: unknown, toolName: string): void {
-  if (typeof input !== 'object' || input === null) return
-  if (!Array.isArray(input) && ![Object.prototype, null].includes(Object.getPrototypeOf(input))) {
-    const problem = `the inputSchema of ${toolName} makes a ${input.constructor.name}, which is not JSON`
-    throw new NonRetryableError(`${problem}; convert the value in \`execute\` instead`)
-  }
-  for (const field of Object.values(input)) expectJson(field, toolName)
 }
 
 /** A provider that has finished says why. Some packages report a response that just ends as `other`. */
@@ -100,8 +95,22 @@ function isCutOff({
 
 /** With such tools, the SDK stops after one model call, and leaves the tools to their own steps. */
 function withoutExecution(tools: ToolSet): ToolSet {
-  const entries = Object.entries(tools).map(([name, { execute, needsApproval, ...tool }]) => [name, tool])
+  const entries = Object.entries(tools).map(([name, { execute, needsApproval, inputSchema, ...tool }]) => [
+    name,
+    { ...tool, inputSchema: withoutTransforms(inputSchema) },
+  ])
   return Object.fromEntries(entries)
+}
+
+/** Checks an input, but keeps it as the model wrote it. That is JSON, which can be stored until the tool's step parses it. */
+function withoutTransforms(inputSchema: FlexibleSchema) {
+  const schema = asSchema(inputSchema)
+  return jsonSchema(() => schema.jsonSchema, {
+    async validate(value) {
+      const parsed = await schema.validate?.(value)
+      return parsed?.success === false ? parsed : { success: true, value }
+    },
+  })
 }
 
 /** Tells Holdfast when to try again: as the provider asks, never, or after the usual backoff. */

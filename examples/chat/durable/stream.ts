@@ -10,6 +10,11 @@ export type AnswerStatus = 'queued' | 'streaming' | 'retrying' | 'throttled' | E
 /** Only answers have metadata. */
 export type ChatMessage = UIMessage<{ status: AnswerStatus }>
 
+/** Such an answer must not be regenerated: that would erase the record of the call, and offer to make it again. */
+export function hasApprovedCall({ parts }: ChatMessage): boolean {
+  return parts.some((part) => 'approval' in part && part.approval?.approved)
+}
+
 /** The name of the steps that call the model. Holdfast numbers the later ones, as in `model#2`. */
 export const MODEL_STEP = 'model'
 

@@ -1,6 +1,7 @@
 import { ClientError } from 'holdfast/browser'
 import { useView } from 'holdfast/react'
-import { type KeyboardEvent, useState } from 'react'
+import { type Dispatch, type KeyboardEvent, type SetStateAction, useState } from 'react'
+import { hasApprovedCall } from '../durable/stream.js'
 import { useDurableChat } from '../durable/use-durable-chat.js'
 import { client } from './client.js'
 import { Message } from './message.js'
@@ -13,7 +14,8 @@ const PROBLEMS: Record<string, string> = {
   BUSY: 'Another answer is still being written. Wait for it, or stop it.',
   CHAT_FULL: 'This conversation is full. Please start a new one.',
   QUOTA_EXCEEDED: 'Your network has used up its questions for today.',
-  INVALID_ARGUMENT: 'A question can have up to 8,000 characters.',
+  HAS_APPROVED_CALL: 'An answer cannot be regenerated once you have approved one of its actions.',
+  INVALID_ARGUMENT: 'The question or the address of this page is not valid.',
   NOT_WAITING: 'That has already been decided.',
   OUTCOME_UNKNOWN: 'The connection was lost, so that may not have arrived.',
 }
@@ -25,8 +27,13 @@ function problemOf(error: unknown): string {
   return PROBLEMS[error.code] ?? 'That did not work. Please try again.'
 }
 
-export function Conversation({ id }: { id: string }) {
-  const [draft, setDraft] = useState('')
+interface Props {
+  readonly id: string
+  readonly draft: string
+  readonly setDraft: Dispatch<SetStateAction<string>>
+}
+
+export function Conversation({ id, draft, setDraft }: Props) {
   const [problem, setProblem] = useState('')
   const entity = client.entity('chat', id)
   const view = useView(entity, 'page')
@@ -37,7 +44,8 @@ export function Conversation({ id }: { id: string }) {
     entity,
     getRun: (runId) => client.getRun('answer', runId),
     onError(error, unsent) {
-      setProblem(problemOf(error))
+      const isTooLong = unsent !== undefined && unsent.trim().length > 8_000
+      setProblem(isTooLong ? 'A question can have up to 8,000 characters.' : problemOf(error))
       if (unsent !== undefined) setDraft((typedSince) => `${unsent}\n${typedSince}`.trim())
     },
   })
@@ -73,7 +81,7 @@ export function Conversation({ id }: { id: string }) {
           {messages.map((message) => (
             <Message key={message.id} message={message} onDecision={addToolApprovalResponse} />
           ))}
-          {isReady && messages.length > 0 && (
+          {isReady && messages.length > 0 && !hasApprovedCall(messages.at(-1)!) && (
             <button type="button" className="quiet" onClick={askAgain}>
               Regenerate
             </button>

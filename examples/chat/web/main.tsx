@@ -1,6 +1,6 @@
 // The page: a list of conversations, and the one that the URL's fragment names.
 import { useView } from 'holdfast/react'
-import { StrictMode, useSyncExternalStore } from 'react'
+import { StrictMode, useState, useSyncExternalStore } from 'react'
 import { createRoot } from 'react-dom/client'
 import { client, user } from './client.js'
 import { Conversation } from './conversation.js'
@@ -20,6 +20,8 @@ function App() {
   const chatId = `${user}:${useSyncExternalStore(onHashChange, () => location.hash.slice(1))}`
   const chats = client.lists('chat')
   const { value } = useView(chats, 'mine')
+  // The draft outlives its conversation, so a question that a full one has refused can be asked in a new one.
+  const [draft, setDraft] = useState('')
   return (
     <>
       <nav aria-label="Conversations">
@@ -38,7 +40,7 @@ function App() {
           </button>
         )}
       </nav>
-      <Conversation key={chatId} id={chatId} />
+      <Conversation key={chatId} id={chatId} draft={draft} setDraft={setDraft} />
     </>
   )
 }
