@@ -1,6 +1,8 @@
 import { entity, RejectedError } from 'holdfast/app'
 
 export const INITIAL_STOCK = 20
+/** Stands in for a supplier. Without one, a few sign-ups could empty the shop for good with their welcome credit. */
+const RESTOCK_DELAY = '5s'
 
 /** The units of a product that no order has reserved. The id is the SKU. */
 export const Stock = entity(
@@ -20,8 +22,15 @@ export const Stock = entity(
       reserve(ctx, quantity: number) {
         if (quantity > ctx.state.available) throw new RejectedError('OUT_OF_STOCK')
         ctx.emit('changed', -quantity)
+        if (ctx.state.available === 0) ctx.setTimer('restock', RESTOCK_DELAY)
       },
       release: (ctx, quantity: number) => ctx.emit('changed', quantity),
+    },
+    timers: {
+      restock(ctx) {
+        const missing = INITIAL_STOCK - ctx.state.available
+        if (missing > 0) ctx.emit('changed', missing)
+      },
     },
     views: { available: (state) => state.available },
   },

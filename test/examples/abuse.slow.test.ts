@@ -128,7 +128,11 @@ const newName = () =>
     .slice(0, 13)
     .replace(/[\d-]/g, (digit) => 'ghijklmnop'[Number(digit)] ?? '')
 const signUpOf = (name: string) => ({ name, email: `${name}@example.com`, password: 'desk-goods' })
-const orderOf = (customer: string, sku: string) => ({ customer, address: 'Leeds', lines: [{ sku, quantity: 1 }] })
+const orderOf = (customer: string, sku: string, quantity = 1) => ({
+  customer,
+  address: 'Leeds',
+  lines: [{ sku, quantity }],
+})
 
 /** Starts a receiver of webhooks, and returns its URL and the requests that it has got. */
 async function startReceiver(behaviour: 'answers' | 'hangs') {
@@ -297,6 +301,25 @@ const ATTACKS: Attack[] = [
         if (usesCart) return eve.tries(`/api/cart/${name}/checkOut`, ['Leeds'])
         return eve.tries('/api/-/runs/checkout', orderOf(name, 'lamp'))
       })
+    },
+  },
+  {
+    template: 'shop',
+    what: 'sign-ups whose welcome credit buys all mugs',
+    accepted: 4,
+    async run(site) {
+      const buying = Array.from({ length: 4 }, async () => {
+        const customer = newName()
+        const eve = site.attacker()
+        await eve.expectOk('POST', '/api/customers', signUpOf(customer))
+        const { id } = await eve.expectOk('POST', '/api/-/runs/checkout', orderOf(customer, 'mug', 5))
+        const run = site.app.getRun('checkout', id)
+        await run.signal('confirm', { acceptTerms: true })
+        await run.result()
+      })
+      const bought = await Promise.all(buying)
+      await expect.poll(() => site.app.entity('stock', 'mug').query('available'), PROMPTLY).toBe(20)
+      return bought.length
     },
   },
   {
