@@ -2,6 +2,7 @@
 import type { Environment, Recording, Recordings } from '../../bench/lib/headline/recordings.js'
 
 export const environment: Environment = {
+  version: '1.2.3',
   commit: 'abcd1234',
   hasUncommittedChanges: false,
   date: '2030-01-02',

@@ -86,10 +86,31 @@ describe('the performance page', () => {
   })
 })
 
-it('the README shows the saved results, including those of reads', async () => {
+it('the README shows the saved results, including those where Holdfast is slow', async () => {
   const readme = await readFile(join(root, 'README.md'), 'utf8')
   expect(readme).toBe(withSummary(readme, await readRecordings(RESULTS_FOLDER, PART_NAMES)))
   expect(readme).toMatch(/^\| Gets\/s, 1 caller .*PostgreSQL/m)
+  expect(readme).toMatch(/^\| Puts\/s, .*100 ranges/m)
+  expect(readme).toMatch(/^\| Webhook service, events\/s .*DBOS/m)
+})
+
+describe("the README's table", () => {
+  const summaryOf = (results: Recordings) => withSummary('<!-- bench:summary --><!-- /bench:summary -->', results)
+  const older = { ...environment, version: '1.1.0' }
+
+  it('names the versions that were measured', () => {
+    expect(summaryOf(recordings)).toContain('These figures are of Holdfast 1.2.3, on Node 20.0.0.')
+  })
+
+  it('names an older version too, if a row is from it', () => {
+    const store = { ...recordings.store, environment: older }
+    expect(summaryOf({ ...recordings, store })).toContain('Holdfast 1.1.0 and 1.2.3,')
+  })
+
+  it('ignores the version of a part that it does not show', () => {
+    const rooms = { ...recordings.rooms, environment: older }
+    expect(summaryOf({ ...recordings, rooms })).toContain('Holdfast 1.2.3,')
+  })
 })
 
 it('a workload that a benchmark has renamed is an error, not a gap in the table', () => {

@@ -1,4 +1,5 @@
 /** Selects the figures of the headline table and the charts from the results of the benchmarks. */
+import { cpuMsEachWithDeletion, warmEventsPerSecond } from '../webhooks/figures.js'
 import type { PartName, PartResults } from './parts.js'
 import type { Recordings } from './recordings.js'
 
@@ -28,6 +29,7 @@ export function headlineFigures(recordings: Recordings): Figure[] {
     ...of('state-size', stateSizeFigures),
     ...of('functions', functionFigures),
     ...of('functions', coldFunctionFigures),
+    ...of('webhooks', webhookFigures),
     ...of('rooms', roomFigures),
     ...of('failover', failoverFigures),
   ]
@@ -130,6 +132,15 @@ function coldFunctionFigures(measured: PartResults['functions']): Figure[] {
     .filter(({ results }) => results.every((result) => result.cold !== undefined))
     .map(({ callers, results }) => ({ callers, results: results.map((result) => ({ ...result, ...result.cold })) }))
   return functionFigures(cold, 'The same, in the first runs of new processes, ')
+}
+
+function webhookFigures(results: PartResults['webhooks']): Figure[] {
+  const compare = (label: string, valueIn: (result: PartResults['webhooks'][number]) => number) =>
+    figure(label, Object.fromEntries(results.map((result) => [result.name, valueIn(result)])))
+  return [
+    compare('Webhook service, events/s', warmEventsPerSecond),
+    compare('Webhook service, CPU ms for an event and its deletion', cpuMsEachWithDeletion),
+  ]
 }
 
 function roomFigures(results: PartResults['rooms']): Figure[] {

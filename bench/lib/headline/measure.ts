@@ -4,6 +4,7 @@ import { availableParallelism, cpus, totalmem } from 'node:os'
 import { basename, join } from 'node:path'
 import { THIS_BUILD } from '../../../jepsen-like-tests/cluster/builds.js'
 import type { Scope } from '../../../jepsen-like-tests/runner/command.js'
+import { packageVersion } from '../../../src/common/process/package.js'
 import { findPostgres } from '../postgres-server.js'
 import { VERSIONS as COLYSEUS } from '../realtime/colyseus.js'
 import { systems } from '../systems.js'
@@ -56,6 +57,7 @@ function installedStores(): string[] {
 function describeEnvironment(): Environment {
   const git = (...args: string[]) => execFileSync('git', args, { cwd: THIS_BUILD.root, encoding: 'utf8' }).trim()
   return {
+    version: packageVersion(),
     commit: git('rev-parse', '--short=8', 'HEAD'),
     // Measuring and writing the page change these two folders, which do not affect the results.
     hasUncommittedChanges: git('status', '--porcelain', '--', '.', ':!docs', `:!${RESULTS_FOLDER}`) !== '',

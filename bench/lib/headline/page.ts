@@ -11,6 +11,7 @@ import {
   rangesTable,
   slowDiskTable,
   summaryTable,
+  summaryVersions,
   toMarkdown,
   workloadTable,
 } from './tables.js'
@@ -31,7 +32,7 @@ export async function writePage(docsFolder: string, recordings: Recordings, rend
 
 /** Returns the README with the main figures between its markers. */
 export function withSummary(readme: string, recordings: Recordings): string {
-  return replaceBlock(readme, 'summary', toMarkdown(summaryTable(recordings)))
+  return replaceBlock(readme, 'summary', `${summaryVersions(recordings)}\n\n${toMarkdown(summaryTable(recordings))}`)
 }
 
 function chartsOf({ store, 'slow-disk': slowDisk, functions, scale }: Recordings): Record<string, Chart> {
@@ -107,8 +108,8 @@ function describeSetup(recordings: Recordings): string {
 }
 
 function describeEnvironment(environment: Environment): string {
-  const { date, commit, hasUncommittedChanges, node, cores, cpu, memoryGiB } = environment
-  const build = `commit ${commit}${hasUncommittedChanges ? ' with uncommitted changes' : ''}`
+  const { date, version, commit, hasUncommittedChanges, node, cores, cpu, memoryGiB } = environment
+  const build = `version ${version}, commit ${commit}${hasUncommittedChanges ? ' with uncommitted changes' : ''}`
   return `Measured on ${date} at ${build}, with Node ${node}, ${cores} cores (${cpu}) and ${memoryGiB} GiB of memory:`
 }
 

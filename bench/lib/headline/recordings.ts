@@ -8,6 +8,8 @@ export const RESULTS_FOLDER = 'bench/results'
 
 /** Where and when a part was measured. It is published, so it has no host names or paths. */
 export interface Environment {
+  /** The version of Holdfast. */
+  readonly version: string
   readonly commit: string
   readonly hasUncommittedChanges: boolean
   /** As in 2026-12-31. */

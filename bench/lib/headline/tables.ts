@@ -1,6 +1,6 @@
 import { callersOf, formatValue, headlineFigures, SLOW_DISK_CALLERS, STORE_CALLERS, STORES } from './figures.js'
 import type { PartResults } from './parts.js'
-import type { Recordings } from './recordings.js'
+import type { Recording, Recordings } from './recordings.js'
 
 export interface Table {
   readonly headings: string[]
@@ -18,15 +18,29 @@ const RANGE_MEASUREMENTS = [
 /** The rows of the headline table that the README shows. They include those where other systems are far ahead. */
 const SUMMARY_ROWS = [
   'Puts/s, 64 callers',
+  'Puts/s, 64 callers, 100 ranges with spread leaders',
   'Gets/s, 1 caller',
   'Gets/s, 64 callers',
   'Transactions/s, 64 callers, within a range',
   'Workflow function runs/s, 128 callers',
+  'Webhook service, events/s',
+  'Webhook service, CPU ms for an event and its deletion',
 ]
 
 export function summaryTable(recordings: Recordings): Table {
   const { headings, rows } = headlineTable(recordings)
   return { headings, rows: rows.filter(([label]) => SUMMARY_ROWS.includes(label!)) }
+}
+
+/** Names the versions of Holdfast and Node that the summary shows. They can differ, because parts are measured one at a time. */
+export function summaryVersions(recordings: Recordings): string {
+  const shown = Object.entries<Recording>(recordings)
+    .filter(([part, recording]) => summaryTable({ [part]: recording }).rows.length > 0)
+    .map(([, { environment }]) => environment)
+  const list = (versions: string[]) => new Intl.ListFormat('en-GB').format([...new Set(versions)].toSorted())
+  const holdfast = list(shown.map(({ version }) => version))
+  const node = list(shown.map((environment) => environment.node))
+  return `These figures are of Holdfast ${holdfast}, on Node ${node}.`
 }
 
 export function headlineTable(recordings: Recordings): Table {

@@ -11,9 +11,7 @@ const [root, endpoints] = process.argv.slice(2) as [string, string]
 const build = new Build('driver', root)
 const [{ connect }, sdk] = await Promise.all([build.sdk(), build.app()])
 
-// Holdfast 0.7 has renamed both `check` and this option.
-const slots = ('checkApp' in sdk ? { concurrencyPerHost: 1_000 } : { concurrency: 1_000 }) as object
-const increment = sdk.task('increment', slots, (_, count: number) => count + 1)
+const increment = sdk.task('increment', { concurrencyPerHost: 1_000 }, (_, count: number) => count + 1)
 const graph = sdk.graph('graph', (w, steps: number) => {
   let count = w.run(increment, 0)
   for (let done = 1; done < steps; done++) count = w.run(increment, count)
