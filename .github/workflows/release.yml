@@ -77,5 +77,3 @@ jobs:
       - run: node tools/release.mjs publish --tag "$GITHUB_REF_NAME" --repository "$GITHUB_REPOSITORY"
         env:
           NPM_CONFIG_PROVENANCE: 'true'
-          # Only the first release has this secret, because npm can trust a workflow only for a package that exists.
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}

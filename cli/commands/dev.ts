@@ -269,5 +269,6 @@ async function waitUntilServing(db: Holdfast, nodes: number, stop: AbortSignal):
 function commandName({ terminal }: Context): string {
   // Under npx or `npm start`, the command is on the path of this process, but not on that of the user's shell.
   const isInstalled = basename(process.argv[1] ?? '') === 'holdfast' && terminal.env.npm_command === undefined
-  return isInstalled ? 'holdfast' : 'npx holdfast'
+  // Without --no-install, npx would download a package of that name if the user is in another folder.
+  return isInstalled ? 'holdfast' : 'npx --no-install holdfast'
 }

@@ -32,7 +32,7 @@ ${examples.join('\n')}
 \`\`\`sh
 npm run typecheck   # Vitest does not check types
 npm test            # add a test with simulate(), on virtual time
-npx holdfast --help # commands that inspect the app while \`npm start\` runs, which does not end by itself
+npx --no-install holdfast --help # commands that inspect the app while \`npm start\` runs, which does not end by itself
 \`\`\`
 `
 }

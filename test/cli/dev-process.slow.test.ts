@@ -62,7 +62,9 @@ describe.sequential('holdfast dev', () => {
   })
 
   it('prints five commands that work as printed', async () => {
-    const commands = [...dev!.out.matchAll(/^ {2}npx holdfast (.*)$/gm)].map(([, command]) => command!.split(' '))
+    const commands = [...dev!.out.matchAll(/^ {2}npx --no-install holdfast (.*)$/gm)].map(([, command]) =>
+      command!.split(' '),
+    )
     expect(commands.map(([name]) => name)).toEqual(['put', 'get', 'scan', 'status', 'bench'])
     for (const command of commands.slice(0, 4))
       expect(await runHoldfast(...command, '--timeout', '20000')).toMatchObject({ code: 0 })

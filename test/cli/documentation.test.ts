@@ -8,7 +8,7 @@ import { descendantsOf, helpOf, pathOf, renderReference } from './reference.js'
 
 const REFERENCE = 'docs/reference/cli.md'
 /** "holdfast" where a command can begin, and its arguments up to the end of the line, quotation or shell command. */
-const MENTION = /(?<=^[\s*#$]*|[`"'(]|[:|&;] +|npx |bin\/|-- |=\S+ )holdfast ([a-z][^\n`|#&;()]*)/gm
+const MENTION = /(?<=^[\s*#$]*|[`"'(]|[:|&;] +|--no-install |bin\/|-- |=\S+ )holdfast ([a-z][^\n`|#&;()]*)/gm
 
 // No command is run, so none needs a context.
 const program = await createProgram({} as Context)

@@ -44,7 +44,7 @@ function patternOf(shown: string): RegExp {
 }
 
 it.each(['changing-workflows', 'payments'])('%s.md shows real output', { timeout: 300_000 }, async (page) => {
-  const steps = [...readText(`docs/guides/${page}.md`).matchAll(/^\$ npx (.*)\n((?:[^$`].*\n)*)/gm)]
+  const steps = [...readText(`docs/guides/${page}.md`).matchAll(/^\$ (?:npx |(?=holdfast ))(.*)\n((?:[^$`].*\n)*)/gm)]
   expect(steps.length).toBeGreaterThan(0)
   for (const [, command, shown] of steps) {
     // Runs proceed in the background, so a command that only reads is repeated until they have caught up.

@@ -71,7 +71,7 @@ describe.runIf(canRun)('the template chat (needs Chromium and Node 22)', () => {
       await tab.screenshot('chat')
       await tab.click('Deny')
       expect((await tab.finalAnswer()).texts.at(-1)).toBe('All right, that was not done.')
-      expect(await deployment.run('npx holdfast logs chat')).not.toContain('mail sent')
+      expect(await deployment.run('npx --no-install holdfast logs chat')).not.toContain('mail sent')
     })
 
     it('blames the length only for a question that is too long', async () => {
@@ -112,14 +112,14 @@ describe.runIf(canRun)('the template chat (needs Chromium and Node 22)', () => {
   describe("with a provider's package", () => {
     it('takes the change in the README and a secret, while an approval waits', async () => {
       deployment.switchToRealModel()
-      await deployment.run(`echo ${API_KEY} | npx holdfast env set chat ANTHROPIC_API_KEY --secret`)
+      await deployment.run(`echo ${API_KEY} | npx --no-install holdfast env set chat ANTHROPIC_API_KEY --secret`)
       await deployment.deploy()
       await tab.click('Approve')
       expect(await tab.finalAnswer()).toEqual({
         status: 'completed',
         texts: ['One moment, please.', lastCall('An email, please').text],
       })
-      expect((await deployment.run('npx holdfast logs chat')).match(/mail sent/g)).toHaveLength(1)
+      expect((await deployment.run('npx --no-install holdfast logs chat')).match(/mail sent/g)).toHaveLength(1)
     })
 
     it('does not offer to regenerate an answer with an approved call', async () => {

@@ -34,7 +34,7 @@ export class Deployment {
     this.#endpoints = (await this.#dev.until(/ status -e (\S+)/))[1]!
     this.url = (await this.#dev.until(/chat serves HTTP at (\S+)/))[1]!
     const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`)
-    await this.run(`npx holdfast env set chat ${assignments.join(' ')}`)
+    await this.run(`npx --no-install holdfast env set chat ${assignments.join(' ')}`)
     await this.deploy()
   }
 
@@ -48,7 +48,9 @@ export class Deployment {
   }
 
   async deploy(): Promise<void> {
-    expect(await this.run('npx holdfast deploy app.ts --app chat --min-healthy-time 0 2>&1')).not.toContain('warning')
+    expect(
+      await this.run('npx --no-install holdfast deploy app.ts --app chat --min-healthy-time 0 2>&1'),
+    ).not.toContain('warning')
   }
 
   edit(file: string, before: string, after: string): void {
@@ -65,7 +67,7 @@ export class Deployment {
   }
 
   async hosts(): Promise<unknown[]> {
-    return JSON.parse(await this.run('npx holdfast app status chat --json')).hosts
+    return JSON.parse(await this.run('npx --no-install holdfast app status chat --json')).hosts
   }
 
   #read(file: string): string {
