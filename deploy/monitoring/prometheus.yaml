@@ -1,11 +1,13 @@
 # Merge this into your Prometheus configuration. See docs/guides/monitoring.md.
+# The alerts and dashboards read only series with the label holdfast_cluster. Each cluster needs its own name in it, and its own jobs.
 rule_files: [alerts.yaml]
 
 scrape_configs:
-  # The alerts expect one job per cluster, with a name that starts with "holdfast".
+  # The nodes. The alerts expect a job name that starts with "holdfast".
   - job_name: holdfast
     scrape_interval: 15s
     scheme: https
+    relabel_configs: [{ target_label: holdfast_cluster, replacement: "default" }]
     # The certificate of a user with the `monitor` permission.
     tls_config:
       ca_file: user-prometheus/ca.crt
@@ -21,6 +23,7 @@ scrape_configs:
   - job_name: app-hosts
     scrape_interval: 15s
     scheme: https
+    relabel_configs: [{ target_label: holdfast_cluster, replacement: "default" }]
     tls_config:
       ca_file: user-prometheus/ca.crt
       cert_file: user-prometheus/tls.crt
@@ -32,6 +35,7 @@ scrape_configs:
   - job_name: app-runners
     scrape_interval: 15s
     scheme: https
+    relabel_configs: [{ target_label: holdfast_cluster, replacement: "default" }]
     tls_config:
       ca_file: user-prometheus/ca.crt
       cert_file: user-prometheus/tls.crt
@@ -42,6 +46,7 @@ scrape_configs:
   - job_name: backup-follow
     scrape_interval: 15s
     scheme: https
+    relabel_configs: [{ target_label: holdfast_cluster, replacement: "default" }]
     tls_config:
       ca_file: user-prometheus/ca.crt
       cert_file: user-prometheus/tls.crt

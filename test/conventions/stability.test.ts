@@ -108,7 +108,7 @@ describe('a metric', () => {
   it.each(['deploy/monitoring/alerts.yaml', 'deploy/helm/holdfast/templates/runners.yaml'])(
     'is stable if %s uses it',
     (path) => {
-      const series = readText(path).match(/\bholdfast_\w+/g)!
+      const series = readText(path).match(/\bholdfast_(?!cluster\b)\w+/g)!
       const names = series.map((name) => (levels.has(name) ? name : name.replace(/_(bucket|sum|count)$/, '')))
       expect(names.filter((name) => levels.get(name) !== 'stable')).toEqual([])
     },

@@ -1,7 +1,7 @@
-import { spawnSync } from 'node:child_process'
-import { writeFile } from 'node:fs/promises'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { renderBackupMetrics } from '../../cli/admin/backup-metrics.js'
 import { PrometheusHostMetrics } from '../../src/app/process/monitoring/prometheus.js'
@@ -10,17 +10,23 @@ import { renderRunnerMetrics } from '../../src/platform/runner/node/metrics.js'
 import type { Runner } from '../../src/platform/runner/types.js'
 import { root } from '../conventions/project.js'
 import { ServerFixture } from '../server/support.js'
+import { guide } from './lifecycle/guides.js'
 import { readDeployFile } from './manifests.js'
+import { hasPromtool, type MonitoredCluster, rulesOf, testIsolation } from './two-clusters.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
 
-const groups: { rules: { alert: string; expr: string }[] }[] = parse(readDeployFile('monitoring/alerts.yaml')).groups
-const alerts = groups.flatMap(({ rules }) => rules)
-const panels = ['dashboard', 'hosts-dashboard'].flatMap(
-  (name) =>
-    JSON.parse(readDeployFile(`monitoring/${name}.json`)).panels as { title: string; targets: { expr: string }[] }[],
+interface Dashboard {
+  readonly panels: { title: string; targets: { expr: string }[] }[]
+  readonly templating: { list: { name: string; type: string; query: string }[] }
+}
+
+const alerts = rulesOf(parse(readDeployFile('monitoring/alerts.yaml')))
+const dashboards = ['dashboard', 'hosts-dashboard'].map(
+  (name): Dashboard => JSON.parse(readDeployFile(`monitoring/${name}.json`)),
 )
+const panels = dashboards.flatMap((dashboard) => dashboard.panels)
 const queries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))
 
 it('some process has every metric that the alerts and the dashboards name, and gauges have their labels', async () => {
@@ -36,13 +42,14 @@ it('some process has every metric that the alerts and the dashboards name, and g
   ].join('\n')
   const types = new Map([...page.matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name, type]) => [name!, type!]))
   const named = [...alerts.map(({ expr }) => expr), ...queries].flatMap((expr) => [
-    ...expr.matchAll(/((?:holdfast|process|nodejs)_\w+?)(_bucket|_sum|_count)?\b(\{[^}]*\})?/g),
+    ...expr.matchAll(/(?<!\{)\b((?:holdfast|process|nodejs)_\w+?)(_bucket|_sum|_count)?\b(\{[^}]*\})?/g),
   ])
   expect(named.length).toBeGreaterThan(50)
   for (const [selector, name, suffix, labels = ''] of named) {
     expect(types.get(name!), selector).toMatch(suffix ? /histogram/ : /gauge|counter/)
     if (types.get(name!) !== 'gauge') continue
-    for (const [label] of labels.matchAll(/\b(?!job)\w+="\w+"/g)) expect(page).toContain(`${name}{${label}}`)
+    for (const [label] of labels.matchAll(/\b(?!job|holdfast_cluster)\w+="\w+"/g))
+      expect(page).toContain(`${name}{${label}}`)
   }
 })
 
@@ -59,21 +66,81 @@ it('every alert has a test case', () => {
   expect(cases).toEqual(alerts.map(({ alert }) => alert))
 })
 
+/** Returns the selectors of an expression, whatever their metrics are called. */
+function selectorsIn(expr: string): string[] {
+  const rest = expr.replaceAll(/\b(by|without|on) \(.*?\)|\[.*?\]|\b(or|unless|group_left|offset \w+)\b/g, '')
+  const words = rest.match(/\b[a-z_]\w*(\{.*?\}| *\()?|\{.*?\}/g)!
+  return words.filter((word) => !word.endsWith('('))
+}
+
+describe('the label holdfast_cluster', () => {
+  it.each(alerts)('is in every selector of $alert, and in its labels', ({ expr, labels }) => {
+    for (const selector of selectorsIn(expr)) expect(selector).toContain('{holdfast_cluster="default"')
+    expect(labels.holdfast_cluster).toBe('default')
+  })
+
+  it.each(panels)('is in every selector of the panel $title', ({ targets }) => {
+    for (const selector of targets.flatMap(({ expr }) => selectorsIn(expr)))
+      expect(selector).toContain('{holdfast_cluster="$cluster"')
+  })
+
+  it('is the first choice in each dashboard, and narrows the others', () => {
+    for (const { templating } of dashboards) {
+      const [first, ...others] = templating.list.filter(({ type }) => type === 'query')
+      expect(first).toMatchObject({ name: 'cluster', query: expect.stringMatching(/, holdfast_cluster\)$/) })
+      expect(others).toMatchObject([{ query: expect.stringContaining('{holdfast_cluster="$cluster"') }])
+    }
+  })
+
+  it('is set by every job', () => {
+    for (const job of parse(readDeployFile('monitoring/prometheus.yaml')).scrape_configs)
+      expect(job.relabel_configs, job.job_name).toEqual([{ target_label: 'holdfast_cluster', replacement: 'default' }])
+  })
+
+  it('has the only "default" in the alerts, because the guide and the chart replace that text', () => {
+    expect(readDeployFile('monitoring/alerts.yaml')).not.toMatch(/(?<!holdfast_cluster(=|: ))"default"/)
+  })
+})
+
 function promtool(...args: string[]) {
   const { status, stdout, stderr } = spawnSync('promtool', args, { cwd: root, encoding: 'utf8' })
   return { status, output: `${stdout}${stderr}` }
 }
 
-describe.skipIf(promtool('--version').status !== 0)('Prometheus (needs promtool)', () => {
+describe.skipIf(!hasPromtool)('Prometheus (needs promtool)', () => {
   it('fires each alert beyond its threshold, and not below', () => {
     expect(promtool('test', 'rules', 'test/deploy/alerts.yaml')).toMatchObject({ status: 0 })
   })
 
-  it("computes the figures of an app's page in the console", async () => {
+  describe('with a second cluster, set up as the guide says', () => {
+    const section = guide('monitoring', 'Monitoring several clusters')
+    const production: MonitoredCluster = { name: 'default', rules: alerts, relabel: (series) => series }
+    let staging: MonitoredCluster
+
+    beforeAll(async () => {
+      const folder = await fixture.folder()
+      await writeFile(join(folder, 'alerts.yaml'), readDeployFile('monitoring/alerts.yaml'))
+      execFileSync('sh', ['-ec', section.block('sed')], { cwd: folder })
+      const config = parse(/```yaml\n(.*?)```/s.exec(section.text)![1]!)
+      const name = config.scrape_configs[0].relabel_configs[0].replacement
+      staging = {
+        name,
+        rules: rulesOf(parse(await readFile(join(folder, config.rule_files[1]), 'utf8'))),
+        relabel: (series) => series.replace('"default"', `"${name}"`),
+      }
+    })
+
+    it.each(alerts)('fires $alert for the failing cluster alone', ({ alert }) => {
+      const { status, output } = testIsolation(alert, production, staging)
+      expect(status, output).toBe(0)
+    })
+  })
+
+  it("computes the figures of an app's page in the console, without those of another cluster", async () => {
     const route = 'kind="http",name="fetch"'
     const command = 'kind="command",type="cart",name="add"'
     const perSecond = (name: string, labels: string, rate: number) => ({
-      series: `holdfast_${name}{app="shop",${labels}}`,
+      series: `holdfast_${name}{holdfast_cluster="default",app="shop",${labels}}`,
       values: `0+${60 * rate}x10`,
     })
     const series = [
@@ -87,10 +154,11 @@ describe.skipIf(promtool('--version').status !== 0)('Prometheus (needs promtool)
       perSecond('runner_connections_total', 'outcome="ok"', 9),
       perSecond('runner_connections_total', 'outcome="failed"', 3),
       ...[7, 20].map((age) => ({
-        series: `holdfast_host_task_queue_age_seconds{app="shop",task="pack@1",host="host-${age}"}`,
+        series: `holdfast_host_task_queue_age_seconds{holdfast_cluster="default",app="shop",task="pack@1",host="host-${age}"}`,
         values: `${age}x10`,
       })),
     ]
+    const ofStaging = series.map((each) => ({ ...each, series: each.series.replace('"default"', '"staging"') }))
     const cases = [
       ['Requests over HTTP and sockets', 0, { '{outcome="ok"}': 4, '{outcome="failed"}': 1 }],
       ['Requests over HTTP and sockets', 1, { '{}': 3 }],
@@ -102,7 +170,7 @@ describe.skipIf(promtool('--version').status !== 0)('Prometheus (needs promtool)
     const checks = cases.map(([title, target, samples]) => {
       const { expr } = panels.findLast((panel) => panel.title === title)!.targets[target]!
       return {
-        expr: expr.replaceAll('$__rate_interval', '4m').replaceAll('$app', 'shop'),
+        expr: expr.replaceAll('$__rate_interval', '4m').replaceAll('$cluster', 'default').replaceAll('$app', 'shop'),
         eval_time: '10m',
         exp_samples: Object.entries(samples).map(([labels, value]) => ({ labels, value })),
       }
@@ -110,7 +178,9 @@ describe.skipIf(promtool('--version').status !== 0)('Prometheus (needs promtool)
     const file = join(await fixture.folder(), 'panels.json')
     await writeFile(
       file,
-      JSON.stringify({ tests: [{ interval: '1m', input_series: series, promql_expr_test: checks }] }),
+      JSON.stringify({
+        tests: [{ interval: '1m', input_series: [...series, ...ofStaging], promql_expr_test: checks }],
+      }),
     )
     expect(promtool('test', 'rules', file)).toEqual({ status: 0, output: expect.stringContaining('SUCCESS') })
   })

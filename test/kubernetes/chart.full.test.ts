@@ -14,6 +14,7 @@ import { VERBS } from '../../src/common/access/permissions.js'
 import { parseCertificate } from '../../src/common/security/ca.js'
 import { root } from '../conventions/project.js'
 import { readDeployFile } from '../deploy/manifests.js'
+import { hasPromtool, type MonitoredCluster, rulesOf, type Series, testIsolation, testRules } from '../deploy/two-clusters.js'
 import { allValues, mergeValues, type Values, valuesOf } from './guide.js'
 
 const CHART = join(root, 'deploy/helm/holdfast')
@@ -40,15 +41,21 @@ const EVERYTHING = {
 /** The tests reach into many kinds of resource. */
 type Resource = ReturnType<typeof parse>
 
+interface Installation {
+  readonly chart?: string
+  readonly release?: string
+  readonly namespace?: string
+}
+
 let folder: string
 
-function helmTemplate(values: Values, { chart = CHART, release = 'db' } = {}) {
+function helmTemplate(values: Values, { chart = CHART, release = 'db', namespace = 'prod' }: Installation = {}) {
   const input = JSON.stringify(mergeValues(valuesOf('Installing')[0]!, values))
-  const args = ['template', release, chart, '--namespace=prod', '--kube-version=1.30.0', '--values=-']
+  const args = ['template', release, chart, `--namespace=${namespace}`, '--kube-version=1.30.0', '--values=-']
   return spawnSync('helm', args, { input, encoding: 'utf8' })
 }
 
-function render(values: Values, options?: { chart: string }): Resource[] {
+function render(values: Values, options?: Installation): Resource[] {
   const { status, stdout, stderr } = helmTemplate(values, options)
   expect(status, stderr).toBe(0)
   return parseAllDocuments(stdout).flatMap((document) => document.toJS() ?? [])
@@ -256,12 +263,14 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
   })
 
   describe('the alerts', () => {
-    const rulesOf = ({ groups }: Resource) => groups.flatMap(({ rules }: Resource) => rules)
     const shipped = readDeployFile('monitoring/alerts.yaml')
 
-    it("are those of deploy/monitoring, with the release's own cron job", () => {
-      const expected = parse(shipped.replaceAll('cronjob="holdfast-backup"', 'cronjob="db-backup",namespace="prod"'))
-      expect(named(everything, 'PrometheusRule', 'db').spec).toEqual(expected)
+    it("are those of deploy/monitoring, with the release's name, namespace and cron job", () => {
+      const expected = shipped
+        .replaceAll('_time{holdfast_cluster="default"}', '_time{cronjob="db-backup",namespace="prod"}')
+        .replaceAll('"default"', '"prod/db"')
+        .replaceAll('{ severity:', '{ namespace: prod, severity:')
+      expect(named(everything, 'PrometheusRule', 'db').spec).toEqual(parse(expected))
     })
 
     it('do not miss a daily backup that is turned off', () => {
@@ -277,6 +286,92 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
       )
       const selected = new Set(shipped.match(/(?<=job=~")[\w-]+(?=\.\*")/g))
       expect(jobs.sort()).toEqual([...selected].map((job) => `${job}/prod/db`).sort())
+    })
+  })
+
+  describe.skipIf(!hasPromtool).each([
+    ['in another namespace', { release: 'db', namespace: 'default' }],
+    ['in the same namespace', { release: 'db-staging', namespace: 'prod' }],
+  ])('with a second release %s (needs promtool)', (_, second) => {
+    let production: MonitoredCluster
+    let staging: MonitoredCluster
+
+    /** Labels series as the release's PodMonitors do, and as kube-state-metrics labels that of its cron job. */
+    function monitor(installation: { release: string; namespace: string }): MonitoredCluster {
+      const resources = render(EVERYTHING, installation)
+      const { metadata: cronJob } = ofKind(resources, 'CronJob')[0]
+      const targets: Record<string, string>[] = ofKind(resources, 'PodMonitor').map(({ spec }) =>
+        Object.fromEntries(
+          spec.podMetricsEndpoints[0].relabelings.map((each: Resource) => [each.targetLabel, each.replacement]),
+        ),
+      )
+      const labelsOf = (series: string): Record<string, string> => {
+        if (series.startsWith('kube_')) return { cronjob: cronJob.name, namespace: cronJob.namespace }
+        const ownJob = /job="(.*?)"/.exec(series)?.[1]
+        const { job, ...labels } = targets.find((each) => ownJob?.startsWith(each.job!.split('/')[0]!)) ?? targets[0]!
+        // Some cases tell their series apart by the job.
+        return ownJob === undefined ? { ...labels, job: job! } : labels
+      }
+      return {
+        name: `${installation.namespace}/${installation.release}`,
+        rules: rulesOf(ofKind(resources, 'PrometheusRule')[0].spec),
+        relabel(series) {
+          const labels = Object.entries(labelsOf(series)).map(([name, value]) => `${name}="${value}"`)
+          return series.replace('holdfast_cluster="default"', labels.join())
+        },
+      }
+    }
+
+    beforeAll(() => {
+      production = monitor({ release: 'db', namespace: 'prod' })
+      staging = monitor(second)
+    })
+
+    it('shares no resource with it', () => {
+      const idOf = ({ kind, metadata }: Resource) => `${kind} ${metadata.namespace}/${metadata.name}`
+      const taken = new Set(everything.map(idOf))
+      expect(render(EVERYTHING, second).map(idOf).filter((id) => taken.has(id))).toEqual([])
+    })
+
+    it.each(rulesOf(parse(readDeployFile('monitoring/alerts.yaml'))))(
+      'fires $alert for the failing release alone',
+      ({ alert }) => {
+        const { status, output } = testIsolation(alert, production, staging)
+        expect(status, output).toBe(0)
+      },
+    )
+
+    const requests = (code: string, perMinute: number) => ({
+      series: `holdfast_host_requests_total{holdfast_cluster="default",app="shop",type="cart",code="${code}"}`,
+      values: `0+${perMinute}x30`,
+    })
+
+    it.each<[string, string, Series[], Series[]]>([
+      [
+        'is not scraped, while staging is healthy',
+        'HoldfastNotScraped',
+        [],
+        [{ series: 'up{holdfast_cluster="default"}', values: '1x30' }],
+      ],
+      [
+        'fails half of its requests, during a load test on staging',
+        'HoldfastHostRequestsFailing',
+        [requests('OK', 50), requests('UNAVAILABLE', 50)],
+        [requests('OK', 100_000)],
+      ],
+    ])('alerts if production %s', (_title, alert, ofProduction, ofStaging) => {
+      const input = [
+        ...ofProduction.map((each) => ({ ...each, series: production.relabel(each.series) })),
+        ...ofStaging.map((each) => ({ ...each, series: staging.relabel(each.series) })),
+      ]
+      const check = {
+        expr: `count(ALERTS{alertname="${alert}",alertstate="firing"})`,
+        eval_time: '20m',
+        exp_samples: [{ labels: '{}', value: 1 }],
+      }
+      const test = { interval: '1m', input_series: input, promql_expr_test: [check] }
+      const { status, output } = testRules([production.rules, staging.rules], [test])
+      expect(status, output).toBe(0)
     })
   })
 

@@ -1,7 +1,8 @@
 {{- if and .Values.monitoring.enabled (not .Values.restore.location) }}
 {{- $release := .Release.Name }}
+{{- $cluster := printf "%s/%s" .Release.Namespace $release }}
 
-{{- /* The alerts select their series by the first word of `job`. `service` is a name in the pods' certificate. */}}
+{{- /* The alerts tell processes apart by the first word of `job`. `service` is a name in the pods' certificate. */}}
 {{- $targets := list (dict "component" "node" "job" "holdfast" "service" $release) }}
 {{- if include "holdfast.deployedApps" . }}
 {{- $targets = append $targets (dict "component" "runner" "job" "app-runners" "service" (printf "%s-runner" $release)) }}
@@ -37,12 +38,16 @@ spec:
         cert: { secret: { name: {{ $release }}-prometheus, key: tls.crt } }
         keySecret: { name: {{ $release }}-prometheus, key: tls.key }
       relabelings:
-        - { action: replace, targetLabel: job, replacement: {{ .job }}/{{ $.Release.Namespace }}/{{ $release }} }
+        - { action: replace, targetLabel: job, replacement: {{ .job }}/{{ $cluster }} }
+        - { action: replace, targetLabel: holdfast_cluster, replacement: {{ $cluster }} }
 {{- end }}
 
 {{- /* In the repository, alerts.yaml is a link to deploy/monitoring. `helm package` stores the file itself. */}}
+{{- $text := .Files.Get "alerts.yaml" | replace `"default"` (quote $cluster) }}
+{{- /* The chart cannot label the series of kube-state-metrics, so it selects its cron job by name. */}}
 {{- $cronJob := printf "cronjob=%q,namespace=%q" (printf "%s-backup" $release) .Release.Namespace }}
-{{- $alerts := .Files.Get "alerts.yaml" | replace "cronjob=\"holdfast-backup\"" $cronJob | fromYaml }}
+{{- $labelled := printf "successful_time{holdfast_cluster=%q}" $cluster }}
+{{- $alerts := $text | replace $labelled (printf "successful_time{%s}" $cronJob) | fromYaml }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -58,6 +63,8 @@ spec:
         {{- range .rules }}
         {{- /* Without the chart's backups, its job would always be reported as missing. */}}
         {{- if or $.Values.backup.location (not (contains $cronJob .expr)) }}
+        {{- /* An AlertmanagerConfig receives only alerts with its namespace, which aggregations drop. */}}
+        {{- $_ := set .labels "namespace" $.Release.Namespace }}
         {{- list . | toYaml | nindent 8 }}
         {{- end }}
         {{- end }}
