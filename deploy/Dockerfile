@@ -28,11 +28,12 @@ RUN npm pkg delete devDependencies overrides peerDependencies peerDependenciesMe
     done
 
 FROM ${BASE}
+# The folders also belong to group 0, because OpenShift runs the image as an arbitrary user in that group.
 RUN apt-get update \
  && apt-get install -y --no-install-recommends tini \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --uid 10001 --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \
- && install -d -o holdfast -g holdfast -m 0700 /var/lib/holdfast /backups /etc/holdfast/certs /etc/holdfast/runner /etc/holdfast/saver \
+ && install -d -o holdfast -g 0 -m 0770 /var/lib/holdfast /backups /etc/holdfast/certs /etc/holdfast/runner /etc/holdfast/saver \
  && ln -s /opt/holdfast/node_modules/holdfast-server/cli/holdfast.mjs /usr/local/bin/holdfast
 COPY --from=build /build/node_modules /opt/holdfast/node_modules
 ENV UV_THREADPOOL_SIZE=8

@@ -115,6 +115,11 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       expect(await machine.runInImage('id', '-u')).toBe('10001')
     })
 
+    it('can use its working directory as an arbitrary user in group 0, as on OpenShift', async () => {
+      const script = 'holdfast env create-key trial.key > /dev/null && stat -c %u trial.key && rm trial.key'
+      expect(await machine.runInImageAs('1000680000:0', 'sh', '-c', script)).toBe('1000680000')
+    })
+
     it('has the AWS SDK, for backups to S3', async () => {
       const script = "typeof require('/opt/holdfast/node_modules/@aws-sdk/client-s3').S3Client"
       expect(await machine.runInImage('node', '--print', script)).toBe('function')

@@ -81,6 +81,11 @@ export class Machine {
     return outputOf('buildah', ...runArguments(this.image, [`--volume=${this.path()}:/var/lib/holdfast`], program))
   }
 
+  /** Runs a program in the image without any volume, as `user`, which is `UID:GID`. */
+  runInImageAs(user: string, ...program: string[]): Promise<string> {
+    return outputOf('buildah', ...runArguments(this.image, [`--user=${user}`], program))
+  }
+
   /** Creates and installs a project that is named like its template. The image has the packed packages. */
   async createProject(template: string, ...npmFlags: string[]): Promise<void> {
     await this.runInImage('holdfast', 'new', template, '--template', template)
