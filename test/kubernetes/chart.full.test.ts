@@ -1,8 +1,9 @@
 // Checks what the chart renders. guide.full.test.ts runs it in a real cluster.
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import ts from 'typescript'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
@@ -14,7 +15,14 @@ import { VERBS } from '../../src/common/access/permissions.js'
 import { parseCertificate } from '../../src/common/security/ca.js'
 import { root } from '../conventions/project.js'
 import { readDeployFile } from '../deploy/manifests.js'
-import { hasPromtool, type MonitoredCluster, rulesOf, type Series, testIsolation, testRules } from '../deploy/two-clusters.js'
+import {
+  hasPromtool,
+  type MonitoredCluster,
+  rulesOf,
+  type Series,
+  testIsolation,
+  testRules,
+} from '../deploy/two-clusters.js'
 import { allValues, mergeValues, type Values, valuesOf } from './guide.js'
 
 const CHART = join(root, 'deploy/helm/holdfast')
@@ -64,7 +72,9 @@ function render(values: Values, options?: Installation): Resource[] {
 const ofKind = (resources: Resource[], kind: string) => resources.filter((each) => each.kind === kind)
 const named = (resources: Resource[], kind: string, name: string) =>
   ofKind(resources, kind).find(({ metadata }) => metadata.name.startsWith(name))
-const podOf = ({ spec }: Resource) => (spec.jobTemplate?.spec ?? spec).template?.spec
+const templateOf = ({ spec }: Resource) => (spec?.jobTemplate?.spec ?? spec)?.template
+const podOf = (resource: Resource) => templateOf(resource)?.spec
+const componentOf = ({ metadata }: Resource): string => metadata.labels['app.kubernetes.io/component']
 const secretsFor = (apps: string[]) =>
   kubernetesSecrets(join(folder, 'certs'), {
     namespace: 'prod',
@@ -140,6 +150,16 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
       { apps: [{ name: 'shop', ...INGRESS }], ingress: { ...CONTROLLER, controllerNamespace: '' } },
       /controllerNamespace is missing/,
     ],
+    [
+      "a pod's label that a selector uses",
+      { runners: { podLabels: { 'app.kubernetes.io/name': 'a' } } },
+      /runners.podLabels has/,
+    ],
+    ['an annotation that is no string', { nodes: { podAnnotations: { a: true } } }, /podAnnotations\/a.*want string/],
+    ['a spread without a key', { nodes: { topologySpreadConstraints: [{ maxSkew: 1 }] } }, /topologyKey/],
+    ['annotations for no service account', { serviceAccount: { annotations: { a: 'b' } } }, /serviceAccount.create/],
+    ['a name that is too long', { fullnameOverride: 'a'.repeat(29) }, /\/fullnameOverride/],
+    ['to be turned off without a parent', { enabled: false }, /only a parent chart/],
     ['backups inside a pod', { backup: { location: '/backups' } }, /\/backup\/location/],
     ['a retention without a unit', { backup: { retention: '7' } }, /\/backup\/retention/],
     ['a restore without a time', { restore: { ...RESTORE, at: '' } }, /a restore needs all/],
@@ -169,7 +189,230 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
   ])('replaces only the pods that %s affects', (_, change, components) => {
     const before = new Set(everything.map((each) => JSON.stringify(podOf(each))))
     const replaced = render(mergeValues(EVERYTHING, change)).filter((each) => !before.has(JSON.stringify(podOf(each))))
-    expect(replaced.map(({ metadata }) => metadata.labels['app.kubernetes.io/component']).sort()).toEqual(components)
+    expect(replaced.map(componentOf).sort()).toEqual(components)
+  })
+
+  describe('the values for pods', () => {
+    const LIKE_NODES = ['node', 'restore']
+    const LIKE_RUNNERS = ['backup', 'backup-follow', 'console', 'runner', 'setup']
+    const ALL = [...LIKE_NODES, ...LIKE_RUNNERS]
+    const ZONES = { topologyKey: 'topology.kubernetes.io/zone', whenUnsatisfiable: 'DoNotSchedule' }
+
+    /** Returns every workload that the chart can render, by its component. */
+    function workloadsWith(values: Values): Map<string, Resource> {
+      const running = mergeValues(EVERYTHING, values)
+      const resources = [...render(running), ...render({ ...running, restore: RESTORE })]
+      return new Map(resources.filter(podOf).map((each) => [componentOf(each), each]))
+    }
+
+    type Case = [
+      title: string,
+      values: Values,
+      read: (template: Resource) => unknown,
+      expected: unknown,
+      components: string[],
+    ]
+
+    const casesOf = (group: string, components: string[]): Case[] => [
+      [
+        `${group}.podLabels`,
+        { [group]: { podLabels: { team: 'on' } } },
+        ({ metadata }) => metadata.labels.team,
+        'on',
+        components,
+      ],
+      [
+        `${group}.podAnnotations`,
+        { [group]: { podAnnotations: { a: '1' } } },
+        ({ metadata }) => metadata.annotations,
+        { a: '1' },
+        components,
+      ],
+      [
+        `${group}.priorityClassName`,
+        { [group]: { priorityClassName: 'high' } },
+        ({ spec }) => spec.priorityClassName,
+        'high',
+        components,
+      ],
+      [
+        `${group}.nodeSelector`,
+        { [group]: { nodeSelector: { a: 'b' } } },
+        ({ spec }) => spec.nodeSelector,
+        { a: 'b' },
+        components,
+      ],
+      [
+        `${group}.tolerations`,
+        { [group]: { tolerations: [{ key: 'a' }] } },
+        ({ spec }) => spec.tolerations,
+        [{ key: 'a' }],
+        components,
+      ],
+    ]
+    const spreadOf = ({ spec }: Resource) =>
+      spec.topologySpreadConstraints?.map((each: Resource) => each.whenUnsatisfiable)
+    const accountOf = ({ spec }: Resource) => [spec.serviceAccountName, spec.serviceAccount]
+
+    it.each<Case>([
+      ...casesOf('nodes', LIKE_NODES),
+      ...casesOf('runners', LIKE_RUNNERS),
+      [
+        'nodes.topologySpreadConstraints',
+        { nodes: { topologySpreadConstraints: [ZONES] } },
+        spreadOf,
+        ['DoNotSchedule'],
+        LIKE_NODES,
+      ],
+      [
+        'runners.topologySpreadConstraints',
+        { runners: { topologySpreadConstraints: [ZONES] } },
+        spreadOf,
+        ['DoNotSchedule'],
+        ['runner'],
+      ],
+      [
+        'image.pullSecrets',
+        { image: { pullSecrets: ['login'] } },
+        ({ spec }) => spec.imagePullSecrets,
+        [{ name: 'login' }],
+        ALL,
+      ],
+      ['serviceAccount.create', { serviceAccount: { create: true } }, accountOf, ['db', 'db'], ALL],
+      [
+        'backup.serviceAccountName',
+        { serviceAccount: { create: true }, backup: { serviceAccountName: 'bucket' } },
+        accountOf,
+        ['bucket', 'bucket'],
+        ['backup', 'backup-follow', 'restore'],
+      ],
+      ['the default user', {}, ({ spec }) => spec.securityContext.runAsUser, 10_001, ALL],
+      [
+        'omitUserId',
+        { omitUserId: true },
+        ({ spec }) => spec.securityContext,
+        { runAsNonRoot: true, fsGroupChangePolicy: 'OnRootMismatch', seccompProfile: { type: 'RuntimeDefault' } },
+        ALL,
+      ],
+    ])('give %s to each workload that it applies to, and to no other', (_, values, read, expected, components) => {
+      const workloads = [...workloadsWith(values)]
+      const reached = workloads.filter(([, workload]) => isDeepStrictEqual(read(templateOf(workload)), expected))
+      expect(reached.map(([component]) => component).sort()).toEqual(components.toSorted())
+    })
+
+    it('leave no id of a user or group anywhere with omitUserId', () => {
+      const workloads = [...workloadsWith({ omitUserId: true }).values()]
+      expect(JSON.stringify(workloads)).not.toMatch(/10001|runAsUser|runAsGroup|"fsGroup"/)
+    })
+
+    it('spread pods among those of their own release and component', () => {
+      const spread = { topologySpreadConstraints: [ZONES] }
+      const workloads = workloadsWith({ nodes: spread, runners: spread })
+      for (const component of ['node', 'restore', 'runner']) {
+        const { metadata, spec } = templateOf(workloads.get(component))
+        const labelSelector = { matchLabels: metadata.labels }
+        expect(spec.topologySpreadConstraints).toMatchObject([{ ...ZONES, maxSkew: 1, labelSelector }])
+      }
+    })
+
+    it.each([{}, { restore: RESTORE }])('create the service account, with the further values %j', (values) => {
+      const resources = render({ ...values, serviceAccount: { create: true, annotations: { role: 'shop' } } })
+      expect(ofKind(resources, 'ServiceAccount')).toMatchObject([
+        { metadata: { name: 'db', annotations: { role: 'shop' } } },
+      ])
+    })
+
+    it('leave the fields that Kubernetes cannot change as they were in 0.7.0', () => {
+      const labelled = { podLabels: { team: 'data' }, podAnnotations: { a: 'b' } }
+      const workloads = workloadsWith({ nodes: labelled, runners: labelled })
+      for (const component of ['node', 'runner', 'console', 'backup-follow']) {
+        const matchLabels = {
+          'app.kubernetes.io/name': 'holdfast',
+          'app.kubernetes.io/instance': 'db',
+          'app.kubernetes.io/component': component,
+        }
+        expect(workloads.get(component).spec.selector).toEqual({ matchLabels })
+      }
+      const { serviceName, podManagementPolicy, volumeClaimTemplates } = workloads.get('node').spec
+      const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '20Gi' } } }
+      expect({ serviceName, podManagementPolicy, volumeClaimTemplates }).toEqual({
+        serviceName: 'db',
+        podManagementPolicy: 'Parallel',
+        volumeClaimTemplates: [
+          { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec: claim },
+        ],
+      })
+    })
+
+    it('give the setup job a new name, because its pod cannot change', () => {
+      const { metadata } = workloadsWith({ runners: { podAnnotations: { a: 'b' } } }).get('setup')
+      expect(metadata.name).not.toBe(named(everything, 'Job', 'db-setup').metadata.name)
+    })
+  })
+
+  it('renders the same without the values that 0.7.0 lacked, as after `helm upgrade --reuse-values`', () => {
+    const chart = join(folder, 'reused')
+    cpSync(CHART, chart, { recursive: true, dereference: true })
+    const { fullnameOverride, omitUserId, serviceAccount, ...values } = parse(
+      readDeployFile('helm/holdfast/values.yaml'),
+    )
+    for (const name of ['topologySpreadConstraints', 'priorityClassName', 'podLabels', 'podAnnotations']) {
+      delete values.nodes[name]
+      delete values.runners[name]
+    }
+    writeFileSync(join(chart, 'values.yaml'), JSON.stringify(values))
+    expect(render(EVERYTHING, { chart })).toEqual(everything)
+  })
+
+  it.each([{}, { restore: RESTORE }])(
+    "uses fullnameOverride wherever it would use the release's name, with %j",
+    (more) => {
+      const values = { ...EVERYTHING, ...more, serviceAccount: { create: true } }
+      const release = 'a-name-that-is-too-long-for-the-chart'
+      expect(render({ ...values, fullnameOverride: 'db' }, { release })).toEqual(render(values))
+    },
+  )
+
+  describe('as a subchart', () => {
+    /** Renders a parent that has the chart under each name in `values`. */
+    function renderParent(values: Values): Resource[] {
+      const parent = mkdtempSync(join(folder, 'parent-'))
+      cpSync(CHART, join(parent, 'charts/holdfast'), { recursive: true, dereference: true })
+      const { version } = parse(readDeployFile('helm/holdfast/Chart.yaml'))
+      const dependencies = Object.keys(values).map((alias) => ({
+        name: 'holdfast',
+        version,
+        alias,
+        condition: `${alias}.enabled`,
+      }))
+      writeFileSync(
+        join(parent, 'Chart.yaml'),
+        JSON.stringify({ apiVersion: 'v2', name: 'shop', version: '1.0.0', dependencies }),
+      )
+      writeFileSync(join(parent, 'values.yaml'), JSON.stringify({ ...values, global: { domain: 'example.org' } }))
+      return render({}, { chart: parent })
+    }
+
+    const required = mergeValues(valuesOf('Installing')[0]!, EVERYTHING)
+
+    it("follows the parent's condition", () => {
+      expect(renderParent({ holdfast: { ...required, enabled: true } })).toEqual(everything)
+      expect(renderParent({ holdfast: { ...required, enabled: false } })).toEqual([])
+    })
+
+    it("can omit the user id from the parent's values, where Helm may ignore a null", () => {
+      const resources = renderParent({ holdfast: { ...required, omitUserId: true } })
+      expect(podOf(named(resources, 'StatefulSet', 'db')).securityContext).not.toHaveProperty('runAsUser')
+    })
+
+    it('can be there twice, under two names', () => {
+      const resources = renderParent({
+        first: { ...required, fullnameOverride: 'first' },
+        second: { ...required, fullnameOverride: 'second' },
+      })
+      const ids = new Set(resources.map(({ kind, metadata }) => `${kind} ${metadata.name}`))
+      expect(ids.size).toBe(2 * everything.length)
+    })
   })
 
   it.each(VERBS)('accepts a permission to %s', (verb) => {
@@ -231,7 +474,7 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
     it('are mounted only by the pods that need them', () => {
       const mounted = everything.filter(podOf).map((each) => {
         const secrets = podOf(each).volumes.flatMap(({ secret }: Resource) => secret?.secretName.slice(3) ?? [])
-        return [each.metadata.labels['app.kubernetes.io/component'], secrets]
+        return [componentOf(each), secrets]
       })
       expect(Object.fromEntries(mounted)).toEqual({
         node: ['node'],
@@ -330,7 +573,11 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
     it('shares no resource with it', () => {
       const idOf = ({ kind, metadata }: Resource) => `${kind} ${metadata.namespace}/${metadata.name}`
       const taken = new Set(everything.map(idOf))
-      expect(render(EVERYTHING, second).map(idOf).filter((id) => taken.has(id))).toEqual([])
+      expect(
+        render(EVERYTHING, second)
+          .map(idOf)
+          .filter((id) => taken.has(id)),
+      ).toEqual([])
     })
 
     it.each(rulesOf(parse(readDeployFile('monitoring/alerts.yaml'))))(

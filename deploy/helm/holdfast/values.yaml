@@ -7,6 +7,18 @@ image:
   # The names of Secrets with the registry's credentials.
   pullSecrets: []
 
+# Replaces the release's name in the names of all resources and Secrets, as a subchart may need. Never change it after the installation:
+# the nodes would get new, empty volumes.
+fullnameOverride: ""
+
+# Leaves out the pods' user, group and fsGroup 10001. Only for a platform that assigns a user and an fsGroup itself, as OpenShift does.
+omitUserId: false
+
+serviceAccount:
+  # Gives the pods a service account with the release's name, instead of the namespace's default one. Apps can use what you grant to it.
+  create: false
+  annotations: {}
+
 # The DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
@@ -15,6 +27,7 @@ tls:
   # Without one, create the Secrets with `holdfast cert kubernetes`.
   issuerRef: {}
 
+# The jobs of a restore run like the nodes, except for `env`.
 nodes:
   # Required. The tags have no default, so that a new chart never upgrades nodes and runners at once.
   tag: ""
@@ -31,10 +44,16 @@ nodes:
   env: []
   # `required` gives each node a machine of its own. `preferred` lets nodes share one, which suits only a trial.
   antiAffinity: required
+  # Replaces the default, which prefers different zones, as in [{ topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule }].
+  # The chart adds the selector. `maxSkew` defaults to 1, and `whenUnsatisfiable` to ScheduleAnyway.
+  topologySpreadConstraints: []
   nodeSelector: {}
   tolerations: []
+  priorityClassName: ""
+  podLabels: {}
+  podAnnotations: {}
 
-# The console, the backups and the setup job also use this tag, nodeSelector and tolerations.
+# The console, the backups and the setup job also use this tag, nodeSelector, tolerations, priorityClassName, podLabels and podAnnotations.
 runners:
   # Required. Upgrade the nodes first.
   tag: ""
@@ -48,8 +67,13 @@ runners:
     maxReplicas: 0
     # The memory that apps should want of each runner. Half of the limit leaves room for new hosts during a deploy.
     targetMemory: 2Gi
+  # As for the nodes. The default prefers different machines and zones.
+  topologySpreadConstraints: []
   nodeSelector: {}
   tolerations: []
+  priorityClassName: ""
+  podLabels: {}
+  podAnnotations: {}
 
 # The apps that may be deployed. Each gets the user app-NAME, and the Service RELEASE-app-NAME. Only `name` is required.
 apps: []
@@ -85,6 +109,7 @@ backup:
   # Turns on continuous backups, as in s3://backups/first. Each cluster needs its own location.
   location: ""
   # A Secret with the AWS variables, or a service account that may use the bucket. A restore uses them too.
+  # For those pods, this account replaces that of `serviceAccount`.
   credentialsSecret: ""
   serviceAccountName: ""
   # When a full backup is taken, and for how long backups are kept.

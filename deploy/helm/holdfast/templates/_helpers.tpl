@@ -1,12 +1,17 @@
+{{/* What the names of all resources begin with. */}}
+{{- define "holdfast.name" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
 {{/* The templates that describe one component take a list: the root context, and the component's name. */}}
 
 {{- define "holdfast.selector" -}}
 app.kubernetes.io/name: holdfast
-app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "holdfast.name" (first .) | quote }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
-{{/* Pods get only the selector's labels, so that a new version of the chart does not restart them without need. */}}
+{{/* Pods do not get these labels, so that a new version of the chart does not restart them without need. */}}
 {{- define "holdfast.labels" -}}
 {{- $ := first . -}}
 {{ include "holdfast.selector" . }}
@@ -26,8 +31,9 @@ labels:
 {{- define "holdfast.addresses" -}}
 {{- $ := first . -}}
 {{- $port := last . -}}
+{{- $name := include "holdfast.name" $ -}}
 {{- range $ordinal := until (int (min (index . 1) $.Values.nodes.replicas)) -}}
-{{ if $ordinal }},{{ end }}{{ $.Release.Name }}-{{ $ordinal }}.{{ $.Release.Name }}.{{ $.Release.Namespace }}.svc:{{ $port }}
+{{ if $ordinal }},{{ end }}{{ $name }}-{{ $ordinal }}.{{ $name }}.{{ $.Release.Namespace }}.svc:{{ $port }}
 {{- end -}}
 {{- end }}
 
@@ -46,8 +52,35 @@ in old and new pods alike. A port's name is too short for that of the app.
 app-{{ sha256sum .name | trunc 11 }}
 {{- end }}
 
-{{/* What all pods have in common. Takes the root context, and the values of `nodes` or `runners`. */}}
+{{/* Takes the root context, the values of `nodes` or `runners`, and the pod's component. */}}
+{{- define "holdfast.podMetadata" -}}
+{{- $values := index . 1 -}}
+labels:
+  {{- include "holdfast.selector" (list (first .) (last .)) | nindent 2 }}
+  {{- with $values.podLabels }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- with $values.podAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/*
+What all pods have in common. Takes the root context, and the values of `nodes` or `runners`. A pod that uses the bucket
+of the backups also passes backup.serviceAccountName.
+*/}}
 {{- define "holdfast.pod" -}}
+{{- $ := first . -}}
+{{- $values := index . 1 -}}
+{{- $account := slice . 2 | first -}}
+{{- if and (not $account) ($.Values.serviceAccount).create -}}
+{{- $account = include "holdfast.name" $ -}}
+{{- end -}}
+{{- with $account -}}
+serviceAccountName: {{ quote . }}
+# Kubernetes copies the name into this older field and back. Unless Helm manages both, it can never remove the name.
+serviceAccount: {{ quote . }}
+{{ end -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
 # Node cannot exit during a DNS lookup, which by default waits ten seconds for an unresponsive name server.
@@ -55,22 +88,27 @@ dnsConfig:
   options: [{ name: timeout, value: "1" }]
 securityContext:
   runAsNonRoot: true
+  {{- if not $.Values.omitUserId }}
   runAsUser: 10001
   runAsGroup: 10001
   fsGroup: 10001
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
-{{- with (first .).Values.image.pullSecrets }}
+{{- with $.Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ quote . }}
   {{- end }}
 {{- end }}
-{{- with (last .).nodeSelector }}
+{{- with $values.nodeSelector }}
 nodeSelector: {{ toJson . }}
 {{- end }}
-{{- with (last .).tolerations }}
+{{- with $values.tolerations }}
 tolerations: {{ toJson . }}
+{{- end }}
+{{- with $values.priorityClassName }}
+priorityClassName: {{ quote . }}
 {{- end }}
 {{- end }}
 
@@ -85,7 +123,17 @@ securityContext:
   capabilities: { drop: [ALL] }
 {{- end }}
 
-{{/* Spreads a component over zones, and over machines as `nodes.antiAffinity` says. */}}
+{{/* Takes a list of constraints, and the fields that the chart adds to each. */}}
+{{- define "holdfast.spread" -}}
+{{- $defaults := dict "maxSkew" 1 "whenUnsatisfiable" "ScheduleAnyway" -}}
+{{- $added := last . -}}
+topologySpreadConstraints:
+  {{- range first . }}
+  - {{ merge (dict) . $added $defaults | toJson }}
+  {{- end }}
+{{- end }}
+
+{{/* Spreads a component over zones, and over machines, as the values of `nodes` say. */}}
 {{- define "holdfast.nodePlacement" -}}
 {{- $selector := dict "matchLabels" (include "holdfast.selector" . | fromYaml) -}}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector -}}
@@ -96,11 +144,9 @@ affinity:
     {{- else }}
     preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ toJson $term }} }]
     {{- end }}
-topologySpreadConstraints:
-  - topologyKey: topology.kubernetes.io/zone
-    maxSkew: 1
-    whenUnsatisfiable: ScheduleAnyway
-    labelSelector: {{ toJson $selector }}
+{{- $zones := list (dict "topologyKey" "topology.kubernetes.io/zone") }}
+{{- $constraints := (first .).Values.nodes.topologySpreadConstraints | default $zones }}
+{{ include "holdfast.spread" (list $constraints (dict "labelSelector" $selector)) }}
 {{- end }}
 
 {{- define "holdfast.claimSpec" -}}
@@ -115,7 +161,7 @@ resources:
 {{/* The volume of the Secret RELEASE-NAME. Takes the root context, the volume's name, and NAME. */}}
 {{- define "holdfast.secretVolume" -}}
 - name: {{ index . 1 }}
-  secret: { secretName: {{ (first .).Release.Name }}-{{ last . }}, defaultMode: 288 } # 0440
+  secret: { secretName: {{ include "holdfast.name" (first .) }}-{{ last . }}, defaultMode: 288 } # 0440
 {{- end }}
 
 {{/* A subPath would keep a renewed certificate from reaching the running pod. */}}
@@ -161,10 +207,7 @@ until then, and Kubernetes would wait ever longer to restart it. Takes the root 
 
 {{/* The pod of the continuous backup and of the daily one. Its container comes last, so that each can add to it. */}}
 {{- define "holdfast.backupPod" -}}
-{{ include "holdfast.pod" (list . .Values.runners) }}
-{{- with .Values.backup.serviceAccountName }}
-serviceAccountName: {{ quote . }}
-{{- end }}
+{{ include "holdfast.pod" (list . .Values.runners .Values.backup.serviceAccountName) }}
 volumes:
   {{- include "holdfast.secretVolume" (list . "certs" "saver") | nindent 2 }}
   {{- include "holdfast.secretVolume" (list . "key" "backup-key") | nindent 2 }}

@@ -3,7 +3,7 @@
 {{- $openPorts := list (dict "port" "metrics") }}
 
 {{- range .Values.apps }}
-{{- $name := printf "%s-app-%s" $.Release.Name .name }}
+{{- $name := printf "%s-app-%s" (include "holdfast.name" $) .name }}
 {{- $expose := .expose | default "ClusterIP" }}
 {{- $port := include "holdfast.appPort" . }}
 {{- if .podSelector }}
@@ -67,7 +67,7 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  {{- include "holdfast.metadata" (list . (printf "%s-runner" .Release.Name) "runner") | nindent 2 }}
+  {{- include "holdfast.metadata" (list . (printf "%s-runner" (include "holdfast.name" .)) "runner") | nindent 2 }}
 spec:
   podSelector:
     matchLabels:

@@ -1,5 +1,5 @@
 {{- if and .Values.backup.location (not .Values.restore.location) }}
-{{- $metadata := include "holdfast.metadata" (list . (printf "%s-backup-follow" .Release.Name) "backup-follow") }}
+{{- $metadata := include "holdfast.metadata" (list . (printf "%s-backup-follow" (include "holdfast.name" .)) "backup-follow") }}
 {{- $selector := include "holdfast.selector" (list . "backup-follow") }}
 apiVersion: v1
 kind: Service
@@ -24,8 +24,7 @@ spec:
       {{- $selector | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- $selector | nindent 8 }}
+      {{- include "holdfast.podMetadata" (list . .Values.runners "backup-follow") | nindent 6 }}
     spec:
       {{- include "holdfast.backupPod" . | nindent 6 }}
           args: [backup, create, $(BACKUP_LOCATION), --follow, --metrics=0.0.0.0:7950]
@@ -40,7 +39,7 @@ spec:
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  {{- include "holdfast.metadata" (list . (printf "%s-backup" .Release.Name) "backup") | nindent 2 }}
+  {{- include "holdfast.metadata" (list . (printf "%s-backup" (include "holdfast.name" .)) "backup") | nindent 2 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid
@@ -51,8 +50,7 @@ spec:
       activeDeadlineSeconds: 82800
       template:
         metadata:
-          labels:
-            {{- include "holdfast.selector" (list . "backup") | nindent 12 }}
+          {{- include "holdfast.podMetadata" (list . .Values.runners "backup") | nindent 10 }}
         spec:
           restartPolicy: Never
           {{- include "holdfast.backupPod" . | nindent 10 }}

@@ -1,6 +1,6 @@
 {{- /* `holdfast cert kubernetes` issues the same certificates, for clusters without cert-manager. */ -}}
 {{- if .Values.tls.issuerRef }}
-{{- $release := .Release.Name }}
+{{- $release := include "holdfast.name" . }}
 {{- $svc := printf "%s.svc" .Release.Namespace }}
 {{- $loopback := list "127.0.0.1" }}
 

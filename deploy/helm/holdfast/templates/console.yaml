@@ -1,5 +1,5 @@
 {{- if and .Values.console.enabled (not .Values.restore.location) }}
-{{- $metadata := include "holdfast.metadata" (list . (printf "%s-console" .Release.Name) "console") }}
+{{- $metadata := include "holdfast.metadata" (list . (printf "%s-console" (include "holdfast.name" .)) "console") }}
 {{- $selector := include "holdfast.selector" (list . "console") }}
 apiVersion: v1
 kind: Service
@@ -22,8 +22,7 @@ spec:
       {{- $selector | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- $selector | nindent 8 }}
+      {{- include "holdfast.podMetadata" (list . .Values.runners "console") | nindent 6 }}
     spec:
       {{- include "holdfast.pod" (list . .Values.runners) | nindent 6 }}
       initContainers:

@@ -1,5 +1,5 @@
 {{- if and .Values.monitoring.enabled (not .Values.restore.location) }}
-{{- $release := .Release.Name }}
+{{- $release := include "holdfast.name" . }}
 {{- $cluster := printf "%s/%s" .Release.Namespace $release }}
 
 {{- /* The alerts tell processes apart by the first word of `job`. `service` is a name in the pods' certificate. */}}

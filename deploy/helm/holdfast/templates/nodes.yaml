@@ -1,5 +1,5 @@
 {{- if not .Values.restore.location }}
-{{- $name := .Release.Name }}
+{{- $name := include "holdfast.name" . }}
 {{- $node := list . "node" }}
 apiVersion: v1
 kind: Service
@@ -44,8 +44,7 @@ spec:
       {{- include "holdfast.selector" $node | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "holdfast.selector" $node | nindent 8 }}
+      {{- include "holdfast.podMetadata" (list . .Values.nodes "node") | nindent 6 }}
     spec:
       {{- include "holdfast.pod" (list . .Values.nodes) | nindent 6 }}
       {{- include "holdfast.nodePlacement" $node | nindent 6 }}

@@ -4,7 +4,7 @@ the values. As an init container, it would give a node that has lost its volume 
 */ -}}
 {{- if .Values.restore.location }}
 {{- range $ordinal := until (int .Values.nodes.replicas) }}
-{{- $claim := printf "data-%s-%d" $.Release.Name $ordinal }}
+{{- $claim := printf "data-%s-%d" (include "holdfast.name" $) $ordinal }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -22,21 +22,17 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "holdfast.metadata" (list $ (printf "%s-restore-%d" $.Release.Name $ordinal) "restore") | nindent 2 }}
+  {{- include "holdfast.metadata" (list $ (printf "%s-restore-%d" (include "holdfast.name" $) $ordinal) "restore") | nindent 2 }}
 spec:
   backoffLimit: 2
   template:
     metadata:
-      labels:
-        {{- include "holdfast.selector" (list $ "restore") | nindent 8 }}
+      {{- include "holdfast.podMetadata" (list $ $.Values.nodes "restore") | nindent 6 }}
     spec:
-      {{- include "holdfast.pod" (list $ $.Values.nodes) | nindent 6 }}
+      {{- include "holdfast.pod" (list $ $.Values.nodes $.Values.backup.serviceAccountName) | nindent 6 }}
       # A volume may stay in the zone or on the machine of the first pod that uses it.
       {{- include "holdfast.nodePlacement" (list $ "restore") | nindent 6 }}
       restartPolicy: Never
-      {{- with $.Values.backup.serviceAccountName }}
-      serviceAccountName: {{ quote . }}
-      {{- end }}
       containers:
         - name: restore
           {{- include "holdfast.container" (list $ $.Values.nodes) | nindent 10 }}

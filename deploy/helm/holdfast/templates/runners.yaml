@@ -1,6 +1,6 @@
 {{- $apps := include "holdfast.deployedApps" . }}
 {{- if and $apps (not .Values.restore.location) }}
-{{- $metadata := include "holdfast.metadata" (list . (printf "%s-runner" .Release.Name) "runner") }}
+{{- $metadata := include "holdfast.metadata" (list . (printf "%s-runner" (include "holdfast.name" .)) "runner") }}
 {{- $selector := include "holdfast.selector" (list . "runner") }}
 {{- $permissions := list }}
 {{- range splitList "," $apps }}{{ $permissions = append $permissions (printf "runner:%s" .) }}{{ end }}
@@ -46,22 +46,15 @@ spec:
       {{- $selector | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- $selector | nindent 8 }}
+      {{- include "holdfast.podMetadata" (list . .Values.runners "runner") | nindent 6 }}
     spec:
       {{- include "holdfast.pod" (list . .Values.runners) | nindent 6 }}
       # Keep this above --shutdown-grace-period, which defaults to one minute.
       terminationGracePeriodSeconds: 90
-      topologySpreadConstraints:
-        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-        - topologyKey: {{ . }}
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          matchLabelKeys: [pod-template-hash]
-          labelSelector:
-            matchLabels:
-              {{- $selector | nindent 14 }}
-        {{- end }}
+      {{- $machinesAndZones := list (dict "topologyKey" "kubernetes.io/hostname") (dict "topologyKey" "topology.kubernetes.io/zone") }}
+      {{- $constraints := .Values.runners.topologySpreadConstraints | default $machinesAndZones }}
+      {{- $sameRevision := dict "labelSelector" (dict "matchLabels" (fromYaml $selector)) "matchLabelKeys" (list "pod-template-hash") }}
+      {{- include "holdfast.spread" (list $constraints $sameRevision) | nindent 6 }}
       initContainers:
         {{- include "holdfast.waitForSetup" (list . $permissions) | nindent 8 }}
       containers:
@@ -143,7 +136,7 @@ kind: HorizontalPodAutoscaler
 metadata:
   {{- $metadata | nindent 2 }}
 spec:
-  scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: {{ .Release.Name }}-runner }
+  scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: {{ include "holdfast.name" . }}-runner }
   minReplicas: {{ .Values.runners.replicas }}
   maxReplicas: {{ .Values.runners.autoscaling.maxReplicas }}
   metrics:

@@ -9,8 +9,7 @@ which they are only once they are initialized.
 backoffLimit: 20
 template:
   metadata:
-    labels:
-      {{- include "holdfast.selector" (list . "setup") | nindent 6 }}
+    {{- include "holdfast.podMetadata" (list . .Values.runners "setup") | nindent 4 }}
   spec:
     {{- include "holdfast.pod" (list . .Values.runners) | nindent 4 }}
     restartPolicy: OnFailure
@@ -54,7 +53,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   {{- /* A job cannot be changed, so each version of it has its own name. */}}
-  {{- include "holdfast.metadata" (list . (printf "%s-setup-%s" .Release.Name (sha256sum $spec | trunc 8)) "setup") | nindent 2 }}
+  {{- include "holdfast.metadata" (list . (printf "%s-setup-%s" (include "holdfast.name" .) (sha256sum $spec | trunc 8)) "setup") | nindent 2 }}
 spec:
   {{- $spec | nindent 2 }}
 {{- end }}

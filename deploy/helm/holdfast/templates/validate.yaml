@@ -4,8 +4,28 @@
 {{- $_ = required (printf "nodes.tag is missing; set it to the image's tag, as in %s" .Chart.AppVersion) .Values.nodes.tag }}
 {{- $_ = required (printf "runners.tag is missing; set it to the image's tag, as in %s" .Chart.AppVersion) .Values.runners.tag }}
 
-{{- if not (regexMatch "^[a-z][a-z0-9-]{0,27}$" .Release.Name) }}
-{{- fail (printf "the release's name is %q; expected a letter and at most 27 more letters, digits or dashes, because it begins the names of Services" .Release.Name) }}
+{{- $name := include "holdfast.name" . }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,27}$" $name) }}
+{{- fail (printf "the release's name is %q; expected a letter and at most 27 more letters, digits or dashes, because it begins the names of Services; choose another, or set fullnameOverride" $name) }}
+{{- end }}
+
+{{- $selector := include "holdfast.selector" (list . "any") | fromYaml }}
+{{- range $group := list "nodes" "runners" }}
+{{- range $label, $_ := (index $.Values $group).podLabels }}
+{{- if hasKey $selector $label }}
+{{- fail (printf "%s.podLabels has %s, by which the chart selects its pods; remove it" $group $label) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- if eq (toString .Values.enabled) "false" }}
+{{- fail "enabled is false, but only a parent chart can turn this one off; give its dependency a condition, as in `condition: holdfast.enabled`" }}
+{{- end }}
+
+{{- with .Values.serviceAccount }}
+{{- if and .annotations (not .create) }}
+{{- fail "serviceAccount.annotations is set, but no service account would get them; set serviceAccount.create to true" }}
+{{- end }}
 {{- end }}
 
 {{- $nodeVersion := regexFind "^v?\\d+\\.\\d+\\." .Values.nodes.tag }}
