@@ -12,7 +12,10 @@ import { INTRODUCTION, pace, scriptedModel } from './scripted-model.js'
 // The tests must not call a model that costs money, whichever one the app uses.
 Object.assign(assistant, { model: scriptedModel })
 vi.setConfig({ testTimeout: 60_000 })
-afterEach(() => vi.restoreAllMocks())
+afterEach(() => {
+  vi.restoreAllMocks()
+  delete assistant.tools.weather.toModelOutput
+})
 
 const textOf = ({ parts }: ChatMessage) => parts.map((part) => (part.type === 'text' ? part.text : '')).join('')
 
@@ -27,6 +30,13 @@ function rewriteReplies(rewrite: (part: { type: string }) => object[]): void {
     })
     return { stream: (await doStream(options)).stream.pipeThrough(rewriting) }
   })
+}
+
+/** Lets the weather tool return this result, and show the model only a text. */
+function summarizeWeather<Result>(result: Result, summarize: (result: Result) => string): void {
+  const { weather } = assistant.tools
+  vi.spyOn(weather, 'execute').mockResolvedValue(result as never)
+  weather.toModelOutput = ({ output }) => ({ type: 'text', value: summarize(output as Result) })
 }
 
 async function openApp(cluster: ReturnType<typeof simulate>) {
@@ -222,11 +232,70 @@ describe('a tool call', () => {
     ['has the key __proto__', JSON.parse('{"__proto__":1}')],
     ['is nested 200 levels deep', JSON.parse('['.repeat(200) + ']'.repeat(200))],
     ['has half an emoji', '😀'.slice(0, 1)],
+    ['has half an emoji as a key', { ['😀'.slice(0, 1)]: 1 }],
   ])('whose result %s does not fail the answer', (_, sky) =>
     inSimulation(async ({ chat, storedAnswer }) => {
       vi.spyOn(assistant.tools.weather, 'execute').mockResolvedValue({ celsius: 21, sky })
       await chat.ask('q1', 'The weather?')
       expect(textOf(await storedAnswer())).toContain('That is done.')
+    }),
+  )
+
+  it.each([
+    ['has a bigint', () => summarizeWeather({ id: 1n }, () => 'clear')],
+    ['makes toModelOutput throw', () => summarizeWeather('not JSON', JSON.parse)],
+  ])('whose result %s runs once, and does not count as failed', (_, prepare) =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      prepare()
+      await chat.ask('q1', 'The weather?')
+      expect((await storedAnswer()).parts).toContainEqual(expect.objectContaining({ state: 'output-available' }))
+      expect(assistant.tools.weather.execute).toHaveBeenCalledOnce()
+    }),
+  )
+
+  it('can show the model an image', () =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      const modelCalls = vi.spyOn(scriptedModel, 'doStream')
+      const image = { type: 'file', mediaType: 'image/png', data: { type: 'data', data: Buffer.from('map') } } as const
+      assistant.tools.weather.toModelOutput = () => ({ type: 'content', value: [image] })
+      await chat.ask('q1', 'The weather?')
+      await storedAnswer()
+      expect(JSON.stringify(modelCalls.mock.lastCall![0].prompt)).toContain(btoa('map'))
+    }))
+
+  it('whose toModelOutput cuts an emoji in half does not make the run stuck', () =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      summarizeWeather('🌧', (sky) => sky.slice(0, 1))
+      await chat.ask('q1', 'The weather?')
+      expect((await storedAnswer()).metadata).toEqual({ status: 'completed' })
+    }))
+
+  it.each([
+    ['was too large to keep', () => summarizeWeather({ sky: 'grey', map: 'x'.repeat(20_000) }, ({ sky }) => sky)],
+    ['has lost its Date', () => summarizeWeather({ at: new Date(0) }, ({ at }) => at.toISOString())],
+  ])('whose toModelOutput cannot take a stored result that %s does not fail later questions', (_, prepare) =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      prepare()
+      await chat.ask('q1', 'The weather?')
+      await storedAnswer()
+      const modelCalls = vi.spyOn(scriptedModel, 'doStream')
+      await chat.ask('q2', 'Hello')
+      expect((await storedAnswer()).metadata).toEqual({ status: 'completed' })
+      expect(JSON.stringify(modelCalls.mock.lastCall![0].prompt)).toContain('its result could not be kept')
+    }),
+  )
+
+  it.each([96, 200])('whose input is nested %i levels deep fails the answer, and frees the chat', (levels) =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      const input = `{"city":"Oslo","extra":${'['.repeat(levels)}${']'.repeat(levels)}}`
+      const call = [
+        { type: 'tool-input-start', id: 'deep', toolName: 'weather' },
+        { type: 'tool-input-delta', id: 'deep', delta: input },
+        { type: 'tool-call', toolCallId: 'deep', toolName: 'weather', input },
+      ]
+      rewriteReplies((part) => (part.type === 'tool-call' ? call : [part]))
+      await chat.ask('q1', 'The weather?')
+      expect((await storedAnswer()).metadata).toEqual({ status: 'failed' })
     }),
   )
 

@@ -10,7 +10,7 @@ import {
 } from 'ai'
 import { type Duration, type Limit, StepFailedError, type TaskContext, type WorkflowContext } from 'holdfast/app'
 import { z } from 'zod'
-import { byteSizeOf, statusChunk, toStorable } from './message.js'
+import { byteSizeOf, isTooDeep, statusChunk, toStorable } from './message.js'
 import { callModel, type ModelSettings } from './model-call.js'
 import { type ChatMessage, type Ending, MODEL_STEP } from './stream.js'
 
@@ -51,10 +51,9 @@ interface ToolCall {
 /** A result has two forms: `shown` for the page, and `output` for the model. Both get an `errorText`. */
 type ToolOutcome = { shown: JSONValue; output: ToolResultPart['output'] } | { errorText: string }
 
-/** An entity's state, which will contain the result, can have 100 levels. */
-const RESULT_DEPTH_MAX = 64
 /** A larger result reaches the model, but neither the page nor later questions. A chunk can have 64 KiB. */
 const SHOWN_RESULT_BYTES_MAX = 16_000
+const NOT_KEPT = 'The tool has run, but its result could not be kept.'
 
 /** Calls the model and runs its tools, until the model asks for no more. It throws if a model call fails for good. */
 export async function runAgent(ctx: Context, agent: Agent, { user, messages }: Question): Promise<Ending> {
@@ -65,7 +64,7 @@ export async function runAgent(ctx: Context, agent: Agent, { user, messages }: Q
     const exchangeSoFar = exchange
     await show(ctx, { type: 'start-step' }, statusChunk('queued'))
     const reply = await ctx.step(MODEL_STEP, options, async (step) => {
-      const history = await convertToModelMessages(messages, { tools: agent.tools })
+      const history = await convertToModelMessages(messages, { tools: forStoredResults(agent.tools) })
       const reply = await callModel(agent, [...history, ...exchangeSoFar], step)
       // The step reads these settings, so that a deploy which changes them does not change the past of an open run.
       const calls = reply.calls.map((call) => ({ ...call, needsApproval: needsApproval(agent, call) }))
@@ -81,6 +80,26 @@ export async function runAgent(ctx: Context, agent: Agent, { user, messages }: Q
     if (reply.isLast) return 'truncated'
     exchange = [...exchange, ...reply.messages, { role: 'tool', content: results }]
   }
+}
+
+/**
+ * The SDK calls `toModelOutput` again for the results of earlier answers. Those have become JSON, or were not kept, or
+ * come from an earlier release. If it cannot take one, that must not fail every later question of the conversation.
+ */
+function forStoredResults(tools: ToolSet): ToolSet {
+  const omitted = { type: 'text', value: NOT_KEPT } as const
+  const entries = Object.entries(tools).map(([name, tool]) => {
+    if (tool.toModelOutput === undefined) return [name, tool]
+    async function toModelOutput(result: { toolCallId: string; input: unknown; output: unknown }) {
+      try {
+        return result.output === NOT_KEPT ? omitted : await tool.toModelOutput!(result as never)
+      } catch {
+        return omitted
+      }
+    }
+    return [name, { ...tool, toModelOutput }]
+  })
+  return Object.fromEntries(entries)
 }
 
 /** The SDK has deprecated a tool's own `needsApproval`. If a tool has it, even as a function, every call waits. */
@@ -145,13 +164,14 @@ async function runTool({ tools }: Agent, call: ToolCall, user: string, step: Tas
   let result = returned
   // A generator runs only while it is read. Its last value is the tool's result.
   if (returned?.[Symbol.asyncIterator]) for await (const each of returned) result = each
-  let value: JSONValue = toStorable(result ?? null)
-  if (isDeeperThan(RESULT_DEPTH_MAX, value)) value = 'The result is nested too deeply to keep.'
-  const output = (await toModelOutput?.({ toolCallId, input, output: result })) ?? { type: 'json' as const, value }
-  return { shown: byteSizeOf(value) <= SHOWN_RESULT_BYTES_MAX ? value : 'The result is too large to keep.', output }
-}
-
-function isDeeperThan(levels: number, value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return false
-  return levels === 0 || Object.values(value).some((field) => isDeeperThan(levels - 1, field))
+  try {
+    let value: JSONValue = toStorable(result ?? null)
+    if (isTooDeep(value)) value = NOT_KEPT
+    const output = (await toModelOutput?.({ toolCallId, input, output: result })) ?? { type: 'json' as const, value }
+    return { shown: byteSizeOf(value) <= SHOWN_RESULT_BYTES_MAX ? value : NOT_KEPT, output: toStorable(output) }
+  } catch (error) {
+    // The tool has had its effect, so it must neither run again nor count as failed.
+    step.log.warn(`the result of the tool ${toolName} is not JSON, or its toModelOutput has thrown: ${error}`)
+    return { shown: NOT_KEPT, output: { type: 'text', value: NOT_KEPT } }
+  }
 }

@@ -7,13 +7,22 @@ type Part = ChatMessage['parts'][number]
 
 /** The arguments of an entity's command can have 256 KiB. */
 const ANSWER_BYTES_MAX = 200_000
+/** An entity's state, which will contain a tool's input and result, can have 100 levels. */
+const DEPTH_MAX = 64
 
 export const byteSizeOf = (value: unknown) => Buffer.byteLength(JSON.stringify(value))
 
+export function isTooDeep(value: unknown, levels = DEPTH_MAX): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return levels === 0 || Object.values(value).some((field) => isTooDeep(field, levels - 1))
+}
+
 /** Returns a copy as plain JSON. Holdfast stores no instances of classes, no half of an emoji, and no key `__proto__`. */
 export function toStorable<T>(value: T): T {
-  const json = JSON.stringify(value, (key, field) => {
-    if (key === '__proto__') return undefined
+  const json = JSON.stringify(value, function (key, field) {
+    if (key === '__proto__' || !key.isWellFormed()) return undefined
+    // The SDK takes the bytes of a file as base64 too. `field` would be the `toJSON` of a Buffer.
+    if (this[key] instanceof Uint8Array) return Buffer.from(this[key]).toString('base64')
     return typeof field === 'string' ? field.toWellFormed() : field
   })
   return JSON.parse(json)
@@ -46,5 +55,6 @@ function closePart(part: Part): Part {
   const approval = part.approval?.approved ? part.approval : undefined
   const mayHaveRun = part.state === 'input-available' || approval !== undefined
   const errorText = mayHaveRun ? 'Interrupted. The tool may have run.' : 'Interrupted before the tool ran.'
-  return { ...part, state: 'output-error', input: part.input ?? {}, approval, errorText } as Part
+  const input = isTooDeep(part.input) ? {} : (part.input ?? {})
+  return { ...part, state: 'output-error', input, approval, errorText } as Part
 }

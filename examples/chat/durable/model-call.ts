@@ -14,7 +14,7 @@ import {
   toUIMessageStream,
 } from 'ai'
 import { NonRetryableError, RetryAfter, type TaskContext } from 'holdfast/app'
-import { statusChunk, toStorable } from './message.js'
+import { isTooDeep, statusChunk, toStorable } from './message.js'
 
 export interface ModelSettings {
   readonly model: LanguageModel
@@ -57,6 +57,8 @@ async function streamReply(settings: ModelSettings, messages: ModelMessage[], st
       if (part.type === 'error') throw part.error
       if (part.type === 'abort') throw step.signal.reason
       if (part.type === 'finish' && isCutOff(part)) throw new Error('the response has ended before the reply')
+      if (part.type === 'tool-call' && isTooDeep(part.input))
+        throw new NonRetryableError('a tool call is nested too deeply')
       if (part.type !== 'text-delta') return controller.enqueue(part)
       const text = halfEmoji + part.text
       halfEmoji = /[\ud800-\udbff]$/.exec(text)?.[0] ?? ''
