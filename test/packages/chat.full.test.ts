@@ -12,6 +12,17 @@ import { removeProjects } from './projects.js'
 
 const canRun = CHROMIUM !== undefined && Number.parseInt(process.versions.node, 10) >= TEMPLATES.chat.node
 
+/** Makes a page's next request for output name a run that does not exist. The server answers as if the start were late. */
+const MISS_FIRST_OUTPUT = `{
+  const { send } = WebSocket.prototype
+  WebSocket.prototype.send = function (text) {
+    if (!text.includes('"op":"output"')) return send.call(this, text)
+    WebSocket.prototype.send = send
+    globalThis.hasMissedOutput = text.includes('turn-0')
+    send.call(this, text.replace('turn-0', 'turn-9'))
+  }
+}`
+
 // The tests share one cluster, and each continues where the one before it ended.
 describe.runIf(canRun)('the template chat (needs Chromium and Node 22)', () => {
   const provider = new Provider()
@@ -90,6 +101,18 @@ describe.runIf(canRun)('the template chat (needs Chromium and Node 22)', () => {
       await other.openNewChat()
       expect(await other.field.inputValue()).toBe('A draft')
       await other.page.close()
+    })
+
+    it('shows an answer whose run has not started when the page first asks for it', async () => {
+      const otherGuest = await browser.newContext()
+      const other = await Tab.open(otherGuest, deployment.url)
+      await other.sees('How can I help?')
+      await other.page.evaluate(MISS_FIRST_OUTPUT)
+      await other.ask('An email from a busy app')
+      await other.sees('Needs your approval')
+      expect(await other.page.evaluate('hasMissedOutput')).toBe(true)
+      expect(await other.page.getByRole('alert').textContent()).toBe('')
+      await otherGuest.close()
     })
 
     it("keeps a user's conversations apart, and lists the latest first", async () => {

@@ -1,7 +1,7 @@
 // `useChat` for a conversation that the server owns: an entity has the finished messages, and a run has the open answer.
 import { useChat } from '@ai-sdk/react'
 import type { ChatTransport } from 'ai'
-import type { RemoteOutputEvent } from 'holdfast/browser'
+import { ClientError, type RemoteOutputEvent } from 'holdfast/browser'
 import { useEffect, useRef } from 'react'
 import { type ChatMessage, toChunkStream } from './stream.js'
 
@@ -38,7 +38,18 @@ export function useDurableChat({ stored, entity, getRun, onError }: Options) {
     signal?.addEventListener('abort', () => {
       followedTurn.current = 0
     })
-    return toChunkStream(runId, getRun(runId).output({ signal }))
+    return toChunkStream(runId, outputOf(runId, signal))
+  }
+
+  async function* outputOf(runId: string, signal?: AbortSignal) {
+    try {
+      yield* getRun(runId).output({ signal })
+    } catch (error) {
+      // The server waits five seconds for a run to start. A backlog can take longer, so let the effect below try again.
+      const isLate = error instanceof ClientError && error.isRejection && error.code === 'NOT_FOUND'
+      if (!isLate) throw error
+      followedTurn.current = 0
+    }
   }
 
   const transport: ChatTransport<ChatMessage> = {
