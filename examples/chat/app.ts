@@ -32,7 +32,7 @@ export default defineApp({
     expose(answer, { operations: ['output'], signals: ['approve'], authorize: isUser }),
   ],
   // The addresses of your reverse proxies. Without them, all visitors share the limits and the quota of one tenant.
-  trustedProxies: process.env.TRUSTED_PROXIES?.split(','),
+  trustedProxies: process.env.TRUSTED_PROXIES?.match(/[^\s,]+/g) ?? [],
   assets: new URL('public', import.meta.url),
   fetch(request, context) {
     const isLogin = request.method === 'POST' && new URL(request.url).pathname === '/login'

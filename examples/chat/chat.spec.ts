@@ -1,4 +1,5 @@
 // These tests run a whole cluster on virtual time, so a crash takes a moment.
+import { RejectedError } from 'holdfast/app'
 import { simulate, testEntity } from 'holdfast-server/testing'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
@@ -162,9 +163,38 @@ describe('a tool call', () => {
       await app.getRun(answer, runId).signal('approve', true, { question: await approvalOf(runId) })
       expect(await storedAnswer()).toMatchObject({
         metadata: { status: 'completed' },
-        parts: expect.arrayContaining([expect.objectContaining({ errorText: 'The tool has failed.' })]),
+        parts: expect.arrayContaining([
+          expect.objectContaining({ errorText: 'The tool has failed, but may have had its effect.' }),
+        ]),
       })
     }))
+
+  it('that throws a RejectedError runs once, and shows its code', () =>
+    inSimulation(async ({ chat, storedAnswer }) => {
+      const execute = vi.spyOn(assistant.tools.weather, 'execute').mockRejectedValue(new RejectedError('NO_SUCH_CITY'))
+      await chat.ask('q1', 'The weather?')
+      const errorText = 'The tool has refused: NO_SUCH_CITY'
+      expect((await storedAnswer()).parts).toContainEqual(expect.objectContaining({ errorText }))
+      expect(execute).toHaveBeenCalledOnce()
+    }))
+
+  it.each([
+    { what: 'drops a field', written: { cents: 5 }, cc: z.object({ amount: z.int().default(40) }), mails: 0 },
+    { what: 'drops a field in a list', written: [{ cents: 5 }], cc: z.array(z.object({})), mails: 0 },
+    { what: 'adds a default', written: {}, cc: z.object({ amount: z.int().default(40) }), mails: 1 },
+    { what: 'makes a Set', written: ['ann'], cc: z.array(z.string()).transform((all) => new Set(all)), mails: 1 },
+  ])('that is approved sends $mails mails if its schema $what', ({ written, cc, mails }) =>
+    inSimulation(async ({ app, chat, storedAnswer, approvalOf }) => {
+      const send = vi.spyOn(mail, 'send').mockResolvedValue()
+      vi.spyOn(assistant.tools.sendEmail, 'inputSchema', 'get').mockReturnValue(z.object({ cc }) as never)
+      const input = JSON.stringify({ cc: written })
+      rewriteReplies((part) => [part.type === 'tool-call' ? { ...part, input } : part])
+      const { runId } = await chat.ask('q1', 'Send an email')
+      await app.getRun(answer, runId).signal('approve', true, { question: await approvalOf(runId) })
+      await storedAnswer()
+      expect(send).toHaveBeenCalledTimes(mails)
+    }),
+  )
 
   it.each(['length', 'content-filter'])('does not run if its reply has ended with %s', (unified) =>
     inSimulation(async ({ chat, storedAnswer }) => {
@@ -191,6 +221,14 @@ describe('a tool call', () => {
       change: 'changed its schema',
       sendEmail: { ...assistant.tools.sendEmail, inputSchema: z.object({ recipient: z.email() }) },
       errorText: 'The tool no longer accepts this input.',
+    },
+    {
+      change: 'renamed an optional field',
+      sendEmail: {
+        ...assistant.tools.sendEmail,
+        inputSchema: z.object({ to: z.email(), body: z.string().optional() }),
+      },
+      errorText: 'The tool does not accept the field text.',
     },
     { change: 'removed its tool', sendEmail: undefined, errorText: 'The tool no longer exists.' },
   ])('does not run if a deploy has $change before the approval', ({ sendEmail, errorText }) =>

@@ -24,7 +24,7 @@ export default defineApp({
   fetch: loginRoutes,
   publicOrigins: ORIGINS,
   // The addresses of your reverse proxy and of Next.js. Without them, all visitors share the limits of one address.
-  trustedProxies: process.env.TRUSTED_PROXIES?.split(','),
+  trustedProxies: process.env.TRUSTED_PROXIES?.match(/[^\s,]+/g) ?? [],
   expose: [
     expose(Auction, {
       commands: ['bid', 'pay'],

@@ -8,7 +8,14 @@ import {
   type ToolSet,
   type UIMessageChunk,
 } from 'ai'
-import { type Duration, type Limit, StepFailedError, type TaskContext, type WorkflowContext } from 'holdfast/app'
+import {
+  type Duration,
+  type Limit,
+  RejectedError,
+  StepFailedError,
+  type TaskContext,
+  type WorkflowContext,
+} from 'holdfast/app'
 import { z } from 'zod'
 import { byteSizeOf, isTooDeep, statusChunk, toStorable } from './message.js'
 import { callModel, type ModelSettings } from './model-call.js'
@@ -124,11 +131,11 @@ async function answerToolCall(ctx: Context, agent: Agent, user: string, call: To
   let outcome: ToolOutcome
   try {
     const options = { subject: toolCallId, timeout: '1m', maxAttempts: 3 } as const
-    outcome = await ctx.step(`tool ${toolName}`, options, (step) => runTool(agent, call, user, step))
+    outcome = await ctx.step(`tool ${toolName}`, options, (step) => runTool(agent, call, user, step).catch(toRefusal))
   } catch (error) {
     if (!(error instanceof StepFailedError)) throw error
-    // The error may reveal internals, so only the run's history has it.
-    outcome = { errorText: 'The tool has failed.' }
+    // The error may reveal internals, so only the run's history has it. It may also be a lost reply to a call that worked.
+    outcome = { errorText: 'The tool has failed, but may have had its effect.' }
   }
   if ('errorText' in outcome) {
     await show(ctx, { type: 'tool-output-error', toolCallId, errorText: outcome.errorText })
@@ -157,6 +164,9 @@ async function runTool({ tools }: Agent, call: ToolCall, user: string, step: Tas
   const parsed = await asSchema(tool.inputSchema).validate?.(call.input)
   if (parsed?.success === false) return { errorText: 'The tool no longer accepts this input.' }
   const input = parsed ? parsed.value : call.input
+  // The user has approved the input as the model wrote it, so the tool must not run on less.
+  const dropped = call.needsApproval ? droppedFieldOf(call.input, input) : undefined
+  if (dropped !== undefined) return { errorText: `The tool does not accept the field ${dropped}.` }
 
   const { execute, toModelOutput } = tool
   if (execute === undefined) throw new Error(`the tool ${toolName} has no \`execute\`; give it one`)
@@ -174,4 +184,26 @@ async function runTool({ tools }: Agent, call: ToolCall, user: string, step: Tas
     step.log.warn(`the result of the tool ${toolName} is not JSON, or its toModelOutput has thrown: ${error}`)
     return { shown: NOT_KEPT, output: { type: 'text', value: NOT_KEPT } }
   }
+}
+
+/** Returns a field that the model has written, and that the tool's schema has left out. */
+function droppedFieldOf(written: unknown, parsed: unknown): string | undefined {
+  if (!isPlainData(written) || !isPlainData(parsed)) return undefined
+  for (const [name, value] of Object.entries(written)) {
+    const dropped = Object.hasOwn(parsed, name) ? droppedFieldOf(value, parsed[name]) : name
+    if (dropped !== undefined) return dropped
+  }
+  return undefined
+}
+
+/** A schema's transform may also make a `Set` or a `Date`, which has no fields to compare. */
+function isPlainData(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== 'object' || value === null) return false
+  return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype
+}
+
+/** A `RejectedError` is an answer, as it is from an entity. So it is shown, and the tool is not tried again. */
+function toRefusal(error: unknown): ToolOutcome {
+  if (!(error instanceof RejectedError)) throw error
+  return { errorText: `The tool has refused: ${error.code}` }
 }

@@ -42,6 +42,7 @@ export function Message({ message, onDecision }: { message: ChatMessage; onDecis
 }
 
 function ToolCall({ part, onDecision }: { part: ToolPart; onDecision: OnDecision }) {
+  const state = part.approval?.approved === false ? 'output-denied' : part.state
   const decide = (approved: boolean) => (event: MouseEvent) => {
     // The second click of a double click could hit the button of another call.
     if (event.detail < 2) onDecision({ id: part.approval!.id, approved })
@@ -50,7 +51,7 @@ function ToolCall({ part, onDecision }: { part: ToolPart; onDecision: OnDecision
     <section className="tool" data-state={part.state}>
       <header>
         <strong>{getToolName(part)}</strong>
-        <span>{part.errorText ?? TOOL_STATES[part.state]}</span>
+        <span>{part.errorText ?? TOOL_STATES[state]}</span>
       </header>
       <Fields value={part.input} />
       <Fields value={part.output} />
