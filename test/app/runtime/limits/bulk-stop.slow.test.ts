@@ -4,6 +4,8 @@ import { type App, fn, limit, type RunList, type Workflow, workflow } from '../.
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { registryChange } from '../../../../src/app/runtime/routing/registry.js'
 import { FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
+import { pauseApp, resumeApp } from '../../../../src/platform/deploy/pause.js'
+import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { errorOf, type Fixture, scenario, upTo } from '../entities/fixtures.js'
 import { all } from './ordered-fixtures.js'
 
@@ -140,6 +142,23 @@ it.each<Wait>(["a task's limit", 'one of several limits', 'a slot of a function'
       const format = { put: keys.format('test'), value: FIRST_APP_FORMAT }
       await cluster.db.batch([format, registryChange('test')], { codec: 'msgpack' })
       await openRuns(await cluster.app({ name: 'test' })).terminate()
+      expect(await countOpen()).toBe(0)
+      expect(began).toEqual([])
+    }),
+)
+
+it.each<Wait>(["a run's limit", "a task's limit", 'a slot of a task'])(
+  'after the hosts were down, a bulk cancel under a pause starts no run that waits for %s',
+  (wait) =>
+    withBacklog(wait, async ({ app, cluster, hosts, began, countOpen }) => {
+      const context = { db: cluster.db, clock: (app as SimHost).process.clock, app: 'test' }
+      for (const host of hosts) host.crash()
+      await cluster.clock.sleep('1m')
+      await pauseApp(context)
+      await hosts[0]!.restart()
+      expect(await openRuns(app).cancel()).toBe(WAITERS + URGENT)
+      await resumeApp(context)
+      await cluster.clock.sleep('1m')
       expect(await countOpen()).toBe(0)
       expect(began).toEqual([])
     }),

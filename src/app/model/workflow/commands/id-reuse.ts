@@ -89,7 +89,7 @@ export function replaceForRestart(ctx: RunContext, startedAt: number, force: boo
   if (!force && !isUndone(run)) {
     const step = run.function?.firstEffect ?? stepsNotUndone(run)[0]?.name ?? 'its work'
     const problem = `a new run would repeat ${step} with new idempotency keys, although it may have taken effect`
-    const advice = 'to confirm, restart the run with { force: true } or --force'
+    const advice = 'to confirm, call restart(undefined, { force: true }), or restart the run with --force'
     const earlierRounds = run.function?.round ?? 0
     if (earlierRounds === 0) throw rejection('INVALID_STATE', `${problem}; ${advice}`)
     const extent = `It would begin with the run's first input, and so repeat all ${earlierRounds + 1} rounds`
