@@ -5,11 +5,14 @@ import { ANYBODY } from '../../src/common/access/principal.js'
 import type { HoldfastError } from '../../src/common/base/errors.js'
 import { type BuildResult, type BundleOptions, bundleApp } from '../../src/platform/deploy/bundle.js'
 import { decodeIndex } from '../../src/platform/deploy/file-index.js'
+import { type HttpAddresses, httpAddressesOf } from '../../src/platform/deploy/http-addresses.js'
+import type { Manifest } from '../../src/platform/deploy/manifest.js'
 import { describeNewFiles } from '../../src/platform/deploy/new-files.js'
 import { deploy } from '../../src/platform/deploy/operations.js'
 import { readActiveFiles } from '../../src/platform/deploy/release-data.js'
 import { readSpec } from '../../src/platform/deploy/spec.js'
 import type { Activated, DeployContext, DeployOptions } from '../../src/platform/deploy/types.js'
+import { readAppRunners } from '../../src/platform/deploy/waiting.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
 import { printable } from '../output/printable.js'
@@ -101,13 +104,30 @@ export function printWarnings(terminal: Terminal, warnings: readonly string[]): 
   for (const warning of warnings) terminal.note(`warning: ${warning}\n`)
 }
 
-export function printActivation(terminal: Terminal, options: OutputOptions, app: string, activated: Activated) {
-  const { release, generation, warnings, replayed } = activated
+/** Prints the active release, and where its HTTP is served. */
+export async function printActivation(
+  terminal: Terminal,
+  options: OutputOptions,
+  deployment: DeployContext,
+  activated: Activated,
+): Promise<void> {
+  const { app } = deployment
+  const { release, generation, replayed } = activated
+  const { urls, places, problem } = await readHttpAddresses(deployment, activated.manifest)
+  const warnings = problem === null ? activated.warnings : [...activated.warnings, problem]
   printWarnings(terminal, warnings)
-  return writeResult(
-    terminal,
-    options,
-    { app, release, generation, warnings, replayed },
-    describeActivation(app, activated),
-  )
+  const lines = [describeActivation(app, activated)]
+  if (places.length > 0) lines.push(`HTTP: ${printable(places.join(', '))}`)
+  await writeResult(terminal, options, { app, release, generation, urls, warnings, replayed }, lines.join('\n'))
+}
+
+/** Never throws, because the release is active by now, and an error would suggest otherwise. */
+async function readHttpAddresses(deployment: DeployContext, manifest: Manifest): Promise<HttpAddresses> {
+  const { app } = deployment
+  try {
+    return httpAddressesOf(app, await readAppRunners(deployment), manifest)
+  } catch (error) {
+    const problem = `the addresses of ${app} could not be read: ${(error as Error).message}`
+    return { urls: [], places: [], problem: `${problem}; see \`holdfast app status ${app}\`` }
+  }
 }

@@ -5,8 +5,10 @@ import { readApps, readHosts } from '../../src/app/runtime/storage/inspect/lists
 import type { Holdfast } from '../../src/client/index.js'
 import { APP_FORMAT } from '../../src/common/base/library.js'
 import { type AppHealth, readAppHealth, readPermissionOf } from '../../src/platform/deploy/health.js'
+import { type HttpAddresses, httpAddressesOf } from '../../src/platform/deploy/http-addresses.js'
+import { readManifests } from '../../src/platform/deploy/release-history.js'
 import { hasDeployment } from '../../src/platform/deploy/spec.js'
-import { readAppStatus } from '../../src/platform/deploy/status.js'
+import { readAppStatus, readRunners } from '../../src/platform/deploy/status.js'
 import type { AppStatus } from '../../src/platform/deploy/types.js'
 import { withDeployment } from '../admin/deployments.js'
 import { clusterCommand } from '../command.js'
@@ -20,7 +22,7 @@ import { writeResult } from '../output/terminal.js'
 
 export function statusCommand(context: Context): Command {
   return clusterCommand('status', {
-    summary: 'show the format and hosts of an app, and why it is awake, asleep or crashing',
+    summary: 'show the format, addresses and hosts of an app, and why it is awake, asleep or crashing',
     examples: ['holdfast app status shop'],
   })
     .addArgument(appArgument())
@@ -32,14 +34,24 @@ export function statusCommand(context: Context): Command {
         const health = await readAppHealth({ db, nowMs: Date.now(), mayRead: readPermissionOf(db) }, app)
         const format = (await readRegistry(db, app)).format.number
         const { status, text } =
-          deployment === null ? await reportSelfManaged(db, health, format) : reportDeployed(deployment, format)
+          deployment === null
+            ? await reportSelfManaged(db, health, format)
+            : reportDeployed(deployment, format, await readHttpAddresses(db, deployment))
         const problems = health.problems.filter(({ kind }) => kind !== 'deployment')
         await writeResult(context.terminal, options, { ...status, format, problems }, text + problemsText(problems))
       }),
     )
 }
 
-function reportDeployed(status: AppStatus, format: number) {
+async function readHttpAddresses(db: Holdfast, { app, release }: AppStatus): Promise<HttpAddresses> {
+  const runners = await readRunners(db, app, Date.now())
+  if (release === null) return httpAddressesOf(app, runners, { hasHttp: false })
+  // The status must also work if the manifest is malformed.
+  const manifests = await readManifests({ db, app }, [release]).catch(() => null)
+  return httpAddressesOf(app, runners, manifests?.get(release) ?? {})
+}
+
+function reportDeployed(status: AppStatus, format: number, { urls, places, problem }: HttpAddresses) {
   const { app, state, reason, release, wakeAt, hosts, unfitRunners, failedRelease } = status
   const total = (counts = {}) => Object.values<number>(counts).reduce((sum, count) => sum + count, 0)
   const rows = hosts.map(({ id, runner, libraryVersion, release, phase, load, tasks, unreachable }) => [
@@ -57,16 +69,18 @@ function reportDeployed(status: AppStatus, format: number) {
   const warnings = [...(failedRelease === null ? [] : [failedRelease]), ...unfitRunners]
     .map(({ message }) => message)
     .filter((message) => message !== reason)
+  const http = problem ?? places.join(', ')
   const text = [
     `App:      ${app}`,
     formatLine(app, format),
+    ...(http === '' ? [] : [`HTTP:     ${printable(http)}`]),
     `Release:  ${release ?? '-'}`,
     `State:    ${state}${wakeAt === null ? '' : ` until ${new Date(wakeAt).toISOString()}`}`,
     `Reason:   ${printableLines(reason)}`,
     ...warnings.map((message) => `Warning:  ${printableLines(message)}`),
     rows.length === 0 ? '' : `\n${table(headings, rows)}`,
   ].join('\n')
-  return { status, text }
+  return { status: { ...status, urls, httpProblem: problem }, text }
 }
 
 async function reportSelfManaged(db: Holdfast, { app, state, pause }: AppHealth, format: number) {

@@ -24,7 +24,7 @@ lists stay out. A release that contains one of the app's secrets is refused. Typ
 A runner first loads the release, and replays the open runs of its workflow functions for up to 15 s.
 If that fails, or if the release is incompatible with the stored data, the previous one keeps
 serving. The old hosts stay until a new one has proved healthy, and a release that crashes is
-rolled back. The command returns once old code takes no new work.`,
+rolled back. The command returns once old code takes no new work, and prints the app's HTTP addresses.`,
     examples: ['holdfast deploy app.ts --app shop'],
   })
     .argument('<file>', "the file that exports the app's definitions")
@@ -50,7 +50,7 @@ rolled back. The command returns once old code takes no new work.`,
           ...options,
           onBundled: (bundle) => printNewFiles(context.terminal, deployment, bundle),
         })
-        await printActivation(context.terminal, options, app, activated)
+        await printActivation(context.terminal, options, deployment, activated)
       })
     })
 }
@@ -66,7 +66,7 @@ export function rollbackCommand(context: Context): Command {
     .addOption(dropOption())
     .action((app: string, release: number | undefined, options: ClusterOptions & ActivateOptions) =>
       withDeployment(context, options, { app, permission: 'deploy' }, async (deployment) =>
-        printActivation(context.terminal, options, app, await rollback(deployment, release, options)),
+        printActivation(context.terminal, options, deployment, await rollback(deployment, release, options)),
       ),
     )
 }

@@ -127,7 +127,9 @@ describe.sequential('a runner and a project in an empty folder', () => {
     ready = JSON.parse((await runner.until(/.*"msg":"ready".*/))[0])
     expect(await cli('env set shop API_KEY --secret', `${SECRET}\n`)).toMatchObject({ exit: 0 })
     expect(await cli('env set shop REGION=eu=1')).toMatchObject({ exit: 0 })
-    expect(await succeeds('deploy app.ts --app shop')).toBe('release 1 of shop is active: counter, env, fail, greet\n')
+    expect(await succeeds('deploy app.ts --app shop')).toBe(
+      `release 1 of shop is active: counter, env, fail, greet\nHTTP: ${ready.http.shop}\n`,
+    )
     expect(await succeeds('invoke greet "Ada" --app shop --timeout 1m')).toBe('"Ada! v0"\n')
     expect((await cli('app list')).out).toMatch(/^shop +awake +1 +1 /m)
     expect(await (await fetch(ready.metrics)).text()).toContain(`holdfast_runner_memory_wanted_bytes ${512 * 2 ** 20}`)

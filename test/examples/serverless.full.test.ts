@@ -40,7 +40,7 @@ describe.sequential('holdfast dev with a file', () => {
   it("deploys the tutorial's app, and prints its logs", async () => {
     project.write('maths/app.ts', SOURCE)
     project.write('maths/.env', 'VERB=found')
-    const line = 'dev app.ts --env-file .env --nodes 1 --port 0 --http cards=0'
+    const line = 'dev app.ts --env-file .env --nodes 1 --port 0 --http cards=0 --http shop=0'
     dev = new CliProcess(line.split(' '), { cwd: join(project.path, 'maths') })
     await dev.until(/release 1 of maths is active: .*primes/)
     expect(await cli('invoke primes 1000000 --id first')).toMatchObject({ json: [78_498] })

@@ -78,6 +78,10 @@ export function ownCopyWarnings(definitions: readonly object[]): string[] {
   return [`${problem}, so the release will crash once its runners are upgraded; ${advice}`]
 }
 
+function hasHttp({ http: { expose = [], fetch, assets } }: Release): boolean {
+  return expose.length > 0 || fetch !== undefined || assets !== undefined
+}
+
 function expectSomethingToRun({ definitions, http, migrate }: Release): void {
   const hasOwnCode = [http.fetch, http.assets, migrate].some((option) => option !== undefined)
   if (hasOwnCode || definitions.length > 0) return
@@ -115,7 +119,7 @@ export async function inspectRelease(
     warnings.push('the exported function migrate was not run; to run it, add export default defineApp({ migrate })')
   const refusesVisitors = user !== null || isUnderDevRunner()
   if (refusesVisitors && http.expose?.length && http.authenticate === undefined) warnings.push(NO_VISITORS)
-  const manifest = manifestOf(definitions, settings, warnings, availableParallelism())
+  const manifest = { ...manifestOf(definitions, settings, warnings, availableParallelism()), hasHttp: hasHttp(release) }
   if (!mayMigrate) {
     const loaded: LoadedRelease = migrate === undefined ? { manifest } : { manifest, needsMigration: true }
     if (replays === undefined || !hasFunctions(definitions)) return { ...loaded, isUnused: migrate === undefined }
