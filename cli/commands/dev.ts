@@ -1,21 +1,19 @@
 import { accessSync } from 'node:fs'
 import { basename } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { pluralize } from '../../src/common/base/placement.js'
 import { compileEarly } from '../../src/common/process/compile-early.js'
 import { expectAppFile } from '../../src/platform/deploy/bundle.js'
 import { localCommand } from '../command.js'
-import { type Context, ignoreUnavailable } from '../context.js'
+import type { Context } from '../context.js'
 import type { DevAppOptions } from '../dev/apps.js'
 import { DEFAULT_DEV_FOLDER, DevDirectory, type DevNode, type DevState } from '../dev/directory.js'
 import { followEvents } from '../dev/events.js'
 import { withFrontend } from '../dev/frontend.js'
 import { greeting } from '../dev/greeting.js'
 import { checkPortsFree, choosePorts } from '../dev/ports.js'
-import { isServing } from '../dev/status-changes.js'
+import { waitUntilReady } from '../dev/startup.js'
 import { Supervisor } from '../dev/supervisor.js'
 import { appName, httpOption } from '../input/apps.js'
 import { integer } from '../input/arguments.js'
@@ -31,7 +29,6 @@ const NODES_MAX = 9
 const RANGES_MAX = 1_000
 const REPLICAS_MAX = 3
 const STARTUP_TIMEOUT_MS = 60_000
-const POLL_MS = 100
 
 interface DevOptions extends DevAppOptions {
   readonly nodes?: number
@@ -215,7 +212,11 @@ async function serve(
   const db = await context.connect({ endpoints, timeout: STARTUP_TIMEOUT_MS, signal: stop })
   const closers: (() => unknown)[] = [() => db.close()]
   try {
-    const status = await waitUntilServing(db, state.nodes.length, stop)
+    const status = await waitUntilReady(() => db.cluster.status(), {
+      nodes: state.nodes.length,
+      timeoutMs: STARTUP_TIMEOUT_MS,
+      stop,
+    })
     if (status === null) return
     const { adoptOwnApps, finalizeOwnApps } = await import('../dev/own-apps.js')
     directory.write({ ...state, initialised: true, cluster: await adoptOwnApps(db, state.cluster) })
@@ -246,22 +247,6 @@ async function serve(
     )
   } finally {
     for (const close of closers) await close()
-  }
-}
-
-async function waitUntilServing(db: Holdfast, nodes: number, stop: AbortSignal): Promise<ClusterStatus | null> {
-  const until = performance.now() + STARTUP_TIMEOUT_MS
-  for (;;) {
-    const status = await ignoreUnavailable(() => db.cluster.status())
-    if (stop.aborted) return null
-    if (status !== null && isServing(status, nodes)) return status
-    if (performance.now() > until) {
-      throw new HoldfastError(
-        'UNAVAILABLE',
-        `the cluster is not ready after ${STARTUP_TIMEOUT_MS / 1000} s; see the node.log of each node`,
-      )
-    }
-    await sleep(POLL_MS)
   }
 }
 

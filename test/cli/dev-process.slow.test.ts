@@ -53,12 +53,12 @@ function statusOf(up: number): Promise<ClusterStatus> {
 
 /** One cluster for all tests: each one continues where the previous one ended. */
 describe.sequential('holdfast dev', () => {
-  it('starts three processes, waits until they serve, and lists them', async () => {
+  it('starts three processes, waits until they have caught up, and lists them', async () => {
     const { out } = await startDev('--port', '0')
     const { nodes, ranges } = await statusOf(3)
     expect(new Set(nodes.map((node) => node.pid)).size).toBe(3)
     expect(ranges.every((range) => range.replicas.length === 3)).toBe(true)
-    for (const node of nodes) expect(out).toMatch(new RegExp(`^${node.id} +${node.address} .* ${node.pid} `, 'm'))
+    for (const node of nodes) expect(out).toMatch(new RegExp(`^${node.id} +${node.address} .* ${node.pid} +up `, 'm'))
   })
 
   it('prints five commands that work as printed', async () => {
