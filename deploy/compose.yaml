@@ -65,7 +65,8 @@ services:
     command:
       - |
         holdfast cert create certs --node all=holdfast-0,holdfast-1,holdfast-2 --host saver=backup-follow --user prometheus
-        for name in runner $$APPS; do holdfast cert create certs --host $$name=runner,localhost; done
+        holdfast cert create certs --host runner=runner,localhost
+        for app in $$APPS; do holdfast cert create certs --apps $$app --host $$app=runner,localhost; done
         holdfast cert renew certs
         cp certs/node-all/* /etc/holdfast/certs/
         cp certs/host-saver/* /etc/holdfast/saver/

@@ -10,7 +10,7 @@ import {
   type KeyPair,
   parseCertificate,
 } from '../../src/common/security/ca.js'
-import { CERTIFICATE_FILES, readIfExists } from '../../src/common/security/certificates.js'
+import { CERTIFICATE_FILES, isAppUri, readIfExists } from '../../src/common/security/certificates.js'
 
 const DAY_MS = 86_400_000
 const CA_VALID_DAYS = 3_650
@@ -35,9 +35,8 @@ export async function issueCertificates(folder: string, options: IssueOptions) {
   const ca = await loadOrCreateCa(join(folder, 'authority'), options.cluster, existing.length === 0)
   const root: CertificateRequest[] = existing.length === 0 ? [{ kind: 'user', name: ROOT, hosts: [] }] : []
   const pathOf = ({ kind, name }: CertificateRequest) => join(folder, `${kind}-${name}`)
-  const wanted = new Map(
-    [...root, ...(options.renew ? existing : []), ...options.subjects].map((each) => [pathOf(each), each]),
-  )
+  const subjects = options.subjects.map((subject) => withEarlierApps(subject, existing))
+  const wanted = new Map([...root, ...(options.renew ? existing : []), ...subjects].map((each) => [pathOf(each), each]))
   await replaceFiles(join(folder, 'client'), { [CERTIFICATE_FILES.ca]: ca.cert })
   for (const [path, subject] of wanted) {
     const { cert, key } = await issueCertificate(ca, subject, Date.now() + options.days * DAY_MS)
@@ -52,6 +51,13 @@ export async function issueCertificates(folder: string, options: IssueOptions) {
     ...each,
     isNew: wanted.has(pathOf(each)),
   }))
+}
+
+/** Issuing a certificate again, for example with another address, must not make it valid for all apps. */
+function withEarlierApps(subject: CertificateRequest, existing: readonly CertificateRequest[]): CertificateRequest {
+  const earlier = existing.find(({ kind, name }) => kind === subject.kind && name === subject.name)
+  if (earlier === undefined || subject.hosts.some(isAppUri)) return subject
+  return { ...subject, hosts: [...subject.hosts, ...earlier.hosts.filter(isAppUri)] }
 }
 
 async function readCertificates(folder: string) {

@@ -1,10 +1,13 @@
 import { isIP } from 'node:net'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { expectAccessName } from '../../src/common/access/policy.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import type { CertificateRequest } from '../../src/common/security/ca.js'
+import { appUri, isAppUri } from '../../src/common/security/certificates.js'
 import type { HelmRelease } from '../admin/kubernetes-secrets.js'
 import { commandGroup, localCommand } from '../command.js'
 import type { Context } from '../context.js'
+import { appName } from '../input/apps.js'
 import { commaList, duration } from '../input/arguments.js'
 import { table } from '../output/tables.js'
 import { type OutputOptions, type Terminal, writeJson, writeResult } from '../output/terminal.js'
@@ -13,6 +16,7 @@ const DAY_MS = 86_400_000
 const VALID_DAYS = 365
 
 interface CertFlags extends OutputOptions, Partial<Record<CertificateRequest['kind'], CertificateRequest[]>> {
+  readonly apps?: readonly string[]
   readonly expiresIn: number
   readonly cluster?: string
   readonly renew?: true
@@ -26,10 +30,14 @@ export function certCommand({ terminal }: Context): Command {
   node-NAME, host-NAME, user-NAME
   user-root   has all permissions; other users get theirs from "holdfast user put"
   client      only ca.crt, for users who log in with a password
-  authority   the CA, which can issue any certificate: keep it off the cluster's machines`,
+  authority   the CA, which can issue any certificate: keep it off the cluster's machines
+
+Pass --apps for the certificates of an app and of its runners. Without it, a host certificate is valid
+for all apps, so its holder can pose as any host at its addresses. A certificate that you issue again
+keeps its apps, unless you name others.`,
     examples: [
       'holdfast cert create certs --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3,db.example.org',
-      "holdfast cert create certs --user ann --host 'shop=*.shop.example.org'",
+      "holdfast cert create certs --user ann --host 'shop=*.shop.example.org' --apps shop",
     ],
   })
     .argument('<folder>', 'the folder that holds the CA and all certificates')
@@ -42,6 +50,9 @@ export function certCommand({ terminal }: Context): Command {
       '--host <name=address,…>',
       'likewise for an app host or console; the name is also its user name',
       subjectParser('host'),
+    )
+    .option('--apps <name,…>', 'make the --host certificates valid only for these apps', (text, previous?: string[]) =>
+      commaList(text, previous).map(appName),
     )
     .option('--user <name>', 'a user', subjectParser('user'))
     .option('--cluster <name>', 'the cluster name in the certificates of a new CA (default: holdfast)')
@@ -99,22 +110,33 @@ const expiresInOption = () =>
     .default(VALID_DAYS * DAY_MS, `${VALID_DAYS}d`)
 
 async function issueAndPrint(terminal: Terminal, folder: string, flags: CertFlags): Promise<void> {
-  const { node = [], host = [], user = [], expiresIn, cluster, renew } = flags
+  const { node = [], host = [], user = [], apps = [], expiresIn, cluster, renew } = flags
+  if (apps.length > 0 && host.length === 0)
+    throw new HoldfastError('INVALID_ARGUMENT', `--apps ${apps} applies only to --host; add --host NAME=ADDRESS,…`)
   if (cluster !== undefined) expectAccessName('the cluster', cluster)
   const { issueCertificates } = await import('../admin/cert-folder.js')
+  const hostsOfApps = host.map((each) => ({ ...each, hosts: [...each.hosts, ...apps.map(appUri)] }))
   const certificates = await issueCertificates(folder, {
     cluster,
     renew,
     days: expiresIn / DAY_MS,
-    subjects: [...node, ...host, ...user],
+    subjects: [...node, ...hostsOfApps, ...user],
   })
   const rows = certificates.map((each) => [
     each.folder,
-    each.hosts.join(',') || '-',
+    each.hosts.filter((name) => !isAppUri(name)).join(',') || '-',
+    describeApps(each),
     each.until.toISOString().slice(0, 10),
     each.isNew ? 'now' : 'earlier',
   ])
-  await writeResult(terminal, flags, certificates, table(['FOLDER', 'ADDRESSES', 'VALID UNTIL', 'ISSUED'], rows))
+  const headings = ['FOLDER', 'ADDRESSES', 'APPS', 'VALID UNTIL', 'ISSUED']
+  await writeResult(terminal, flags, certificates, table(headings, rows))
+}
+
+function describeApps({ kind, hosts }: CertificateRequest): string {
+  if (kind !== 'host') return '-'
+  const apps = hosts.filter(isAppUri).map((uri) => uri.slice(appUri('').length))
+  return apps.join(',') || '(all)'
 }
 
 /** Returns the parser of --node, --host or --user, which collects the values of a repeated flag. */

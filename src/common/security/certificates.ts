@@ -134,6 +134,10 @@ export function appUri(app: string): string {
   return `holdfast://app/${app}`
 }
 
+export function isAppUri(name: string): boolean {
+  return name.startsWith(appUri(''))
+}
+
 /** Returns why the certificate is not valid for a host of this app, or null. One that names no app is valid for all. */
 export function appMismatch(certificate: X509Certificate, app: string): string | null {
   // Node escapes a comma within a name.

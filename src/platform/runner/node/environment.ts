@@ -50,6 +50,6 @@ export async function environmentOf(deps: EnvironmentDeps, source: ReleaseSource
 function certsOf(appCerts: string, app: string): string {
   const folder = resolve(appCerts, app)
   if (existsSync(folder)) return folder
-  const advice = `issue one with \`holdfast cert create certs --host ${app}=ADDRESS,…\` for the addresses of all runners, and copy its folder there`
+  const advice = `issue one with \`holdfast cert create certs --apps ${app} --host ${app}=ADDRESS,…\` for the addresses of all runners, and copy its folder there`
   throw new HoldfastError('FAILED_PRECONDITION', `the runner has no certificate for ${app} in ${folder}; ${advice}`)
 }
