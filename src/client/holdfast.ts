@@ -22,6 +22,7 @@ import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
 import { expectNoTableKey } from './data/table-keys.js'
+import { comparesValues, explainEncodings, withoutCurrentValues } from './data/value-conditions.js'
 import { isCodec, unknownCodec } from './data/values.js'
 import { checkOf, deleteWrite, expireWrite, incrementWrite, putWrite } from './data/writes.js'
 import { drainIfSafe } from './drain.js'
@@ -415,7 +416,13 @@ export class HoldfastClient implements Holdfast {
     writes: readonly Write[],
     options: CallOptions & { readonly returnCurrent?: boolean | undefined },
   ): Promise<CoreWriteResult> {
-    return this.#core.write({ conditions, writes, returnCurrent: options.returnCurrent === true }, options)
+    const returnCurrent = options.returnCurrent === true
+    if (!comparesValues(conditions)) return this.#core.write({ conditions, writes, returnCurrent }, options)
+    return this.#core.write({ conditions, writes, returnCurrent: true }, options).catch((error: unknown) => {
+      if (!(error instanceof RawConditionError)) throw error
+      const explained = explainEncodings(error, conditions)
+      throw returnCurrent ? explained : withoutCurrentValues(explained)
+    })
   }
 }
 brandInternalClass(HoldfastClient, 'HoldfastClient')

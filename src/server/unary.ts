@@ -1,4 +1,6 @@
 import { ClientCore } from '../client/core.js'
+import { explainEncodings } from '../client/data/value-conditions.js'
+import { RawConditionError } from '../client/errors.js'
 import { GrpcConnector } from '../client/grpc/connector.js'
 import { newSessionId } from '../client/real-ports.js'
 import { isEmptyRange, readAheadOf } from '../client/scans/read-ahead.js'
@@ -188,7 +190,10 @@ export class UnaryService implements UnaryHandler {
     principal.requireBatch({ conditions, writes })
     checkDecodable(writes)
     const isAudited = principal.auditsWrites(writes)
-    const written = this.client.write({ conditions, writes, returnCurrent: false }, call)
+    // Without the current values, only the codecs are compared. A node must not spend its time on decoded values.
+    const written = this.client.write({ conditions, writes, returnCurrent: false }, call).catch((error: unknown) => {
+      throw error instanceof RawConditionError ? explainEncodings(error, conditions) : error
+    })
     return isAudited ? audited(written, (outcome) => principal.logWrites(writes, outcome)) : written
   }
 

@@ -20,7 +20,7 @@ export interface ConditionOptions {
   readonly ifAbsent?: boolean
   /**
    * The key must have this value: the same codec and the same bytes. With msgpack and JSON the order of an object's
-   * properties matters.
+   * properties matters. For a key that another program may have written, use `ifVersion`.
    */
   readonly ifValue?: unknown
 }

@@ -17,6 +17,7 @@ import type { ClientCore, CoreCallOptions } from '../core.js'
 import { decodeConditionError } from '../data/conditions.js'
 import type { RawOptions } from '../data/entries.js'
 import type { KeyInput } from '../data/keys.js'
+import { comparesValues, explainEncodings, withoutCurrentValues } from '../data/value-conditions.js'
 import { checkOf, deleteWrite, expireWrite, incrementWrite, putWrite } from '../data/writes.js'
 import { ConflictError, conflictOn, RawConditionError } from '../errors.js'
 import { checkOptions } from '../options.js'
@@ -176,7 +177,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const transaction = { priority, prepare: null, participants: [], before }
     const call = callOptions()
     try {
-      await core.write({ conditions, writes, returnCurrent: false, transaction }, call)
+      await core.write({ conditions, writes, returnCurrent: comparesValues(this.#guards), transaction }, call)
       this.#hasWritten = true
     } catch (error) {
       if (error instanceof RawConditionError) throw await this.#explain(error)
@@ -246,7 +247,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const stale = findStaleRead(error, this.#guards)
     if (stale !== undefined) return conflictOn(stale)
     await this.reads.revalidate()
-    return decodeConditionError(error)
+    return decodeConditionError(withoutCurrentValues(explainEncodings(error, this.#guards)))
   }
 
   #buffer(writes: readonly ValueWrite[]): void {
