@@ -15,7 +15,8 @@ const fixture = new ServerFixture()
 const defaults = { ...limits }
 
 // No option shortens the retention, and a node copies the limits when it starts. A session must outlast a slow call.
-beforeAll(() => void Object.assign(limits, { historyRetentionMs: 2_000, sessionRetentionMs: 30_000 }))
+// The history must outlast a slow scan or backup, because a full node does not extend it for them.
+beforeAll(() => void Object.assign(limits, { historyRetentionMs: 30_000, sessionRetentionMs: 30_000 }))
 afterAll(() => void Object.assign(limits, defaults))
 afterEach(async () => {
   for (const node of fixture.nodes) {

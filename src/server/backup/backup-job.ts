@@ -113,7 +113,7 @@ export class BackupJob {
         this.#deps.note(`${error.message}; taking a full backup instead`)
       }
       return this.#writeSnapshot(point, [])
-    })
+    }).catch(rethrowWithAdvice)
   }
 
   /**
@@ -257,6 +257,16 @@ export class BackupJob {
       call.signal?.addEventListener('abort', end)
     })
   }
+}
+
+/** A node's own message advises to read at a newer version, which is nothing that the operator of a backup can do. */
+function rethrowWithAdvice(cause: unknown): never {
+  if (!(cause instanceof HoldfastError && cause.code === 'COMPACTED')) throw cause
+  const problem = 'the cluster has discarded the history that this backup needed'
+  const why = "the backup has stalled, or a node's disk is full and it keeps no history for slow readers"
+  throw new HoldfastError('COMPACTED', `${problem}: ${why}. Free some space if so, and take the backup again`, {
+    cause,
+  })
 }
 
 function rethrowAsTransient(cause: unknown): never {

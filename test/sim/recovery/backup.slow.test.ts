@@ -3,6 +3,7 @@ import { consumer, graph, task } from '../../../src/app/index.js'
 import { keys, shardNumber } from '../../../src/app/model/entity/rows.js'
 import { readAppRegistry } from '../../../src/app/runtime/routing/directory.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
+import type { Holdfast } from '../../../src/client/index.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { Version } from '../../../src/common/base/ids.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
@@ -109,6 +110,50 @@ describe('a backup', () => {
     }
     expect((await snapshot()).backup.kind).toBe('incremental')
     await check()
+  })
+
+  describe('that outlasts the history while the cluster changes', () => {
+    const HISTORY_MS = 2_000
+    type Change = (db: Holdfast) => Promise<unknown>
+    const CHANGES: [string, Change][] = [
+      ['a delete', (db) => db.delete('z')],
+      ['a split', (db) => db.cluster.split('x')],
+    ]
+
+    async function startSlowBackup(change: Change, { isDiskFull }: { isDiskFull: boolean }) {
+      const fixture = await startCluster({ nodes: 1, limits: { historyRetentionMs: HISTORY_MS, readPinMs: 1_500 } })
+      const { cluster, db, backups, put } = fixture
+      await put(1, 'a', 'z')
+      const scanPage = backups.core.scanPage.bind(backups.core)
+      let stall: Promise<unknown> | undefined
+      const changeAndStall = async () => {
+        await change(db)
+        if (isDiskFull) Object.assign(cluster.node(1).disk.usage, { freeBytes: 900_000, reserveBytes: 1_000_000 })
+        await sleep(cluster, 5 * HISTORY_MS)
+      }
+      // Only the backup's reads of values wait. Its pins read keys, and go on.
+      vi.spyOn(backups.core, 'scanPage').mockImplementation(async (request, call) => {
+        if (request.keysOnly) return scanPage(request, call)
+        stall ??= changeAndStall()
+        await stall
+        return scanPage(request, call)
+      })
+      return fixture
+    }
+
+    it.each(CHANGES)('succeeds after %s', async (_, change) => {
+      const { snapshot } = await startSlowBackup(change, { isDiskFull: false })
+      expect((await snapshot()).backup.kind).toBe('full')
+    })
+
+    it.each(CHANGES)('fails with advice after %s on a full disk, and succeeds if repeated', async (_, change) => {
+      const { snapshot } = await startSlowBackup(change, { isDiskFull: true })
+      await expect(snapshot()).rejects.toMatchObject({
+        code: 'COMPACTED',
+        message: expect.stringContaining('take the backup again'),
+      })
+      expect((await snapshot()).backup.kind).toBe('full')
+    })
   })
 
   it('is either complete or absent, wherever writing or pruning it is interrupted', async () => {
