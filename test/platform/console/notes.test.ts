@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { RunDescription } from '../../../src/app/index.js'
-import { APP_FORMAT } from '../../../src/common/base/library.js'
+import { APP_FORMAT, LIBRARY_VERSION } from '../../../src/common/base/library.js'
 import { type Content, html } from '../../../src/platform/console/html.js'
 import { waitsNote } from '../../../src/platform/console/pages/run-function.js'
 import { upgradeNote } from '../../../src/platform/console/upgrades.js'
@@ -9,19 +9,25 @@ const textOf = (content: Content) => String(html`${content}`).replace(/<[^>]*>/g
 
 describe('the note on an upgrade', () => {
   const shop = (format: number | undefined, ...versions: string[]) => [{ app: 'shop', format, versions }]
-  const MIXED = 'these versions of Holdfast: 0.7.0, 0.8.0.'
+  const MIXED = `These versions of Holdfast are running: 0.7.0, ${LIBRARY_VERSION}.`
 
   it.each([
-    ['the nodes differ', ['0.8.0', '0.7.0'], [], MIXED],
-    ['the hosts are behind the nodes', ['0.8.0'], shop(APP_FORMAT - 1, '0.7.0'), MIXED],
-    ['only finalizing is left', ['0.8.0'], shop(APP_FORMAT - 1, '0.8.0'), 'holdfast app finalize-upgrade shop'],
+    ['the nodes differ', [LIBRARY_VERSION, '0.7.0'], [], MIXED],
+    ['the hosts are behind the nodes', [LIBRARY_VERSION], shop(APP_FORMAT - 1, '0.7.0'), MIXED],
+    ['only the console is upgraded', ['0.7.0'], shop(APP_FORMAT - 1, '0.7.0'), MIXED],
+    [
+      'only finalizing is left',
+      [LIBRARY_VERSION],
+      shop(APP_FORMAT - 1, LIBRARY_VERSION),
+      'holdfast app finalize-upgrade shop',
+    ],
   ])('is shown if %s', (_, nodes, apps, text) => {
     expect(textOf(upgradeNote(nodes, apps))).toContain(text)
   })
 
   it.each([
-    ['all is finalized', ['0.8.0'], shop(APP_FORMAT, '0.8.0')],
-    ['a node and an app cannot be read', ['0.8.0', undefined], shop(undefined)],
+    ['all is finalized', [LIBRARY_VERSION], shop(APP_FORMAT, LIBRARY_VERSION)],
+    ['a node and an app cannot be read', [LIBRARY_VERSION, undefined], shop(undefined)],
   ])('is left out if %s', (_, nodes, apps) => {
     expect(upgradeNote(nodes, apps)).toBeNull()
   })

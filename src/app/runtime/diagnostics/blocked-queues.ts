@@ -49,7 +49,8 @@ export async function readBlockedQueues(
 
 function describeQueue({ limit, waiting, holder }: BlockedQueue, others: number): string {
   const alike = others === 0 ? '' : `, and ${others} more ${others === 1 ? 'queue is' : 'queues are'} held up too`
-  return `${holder.failure}; it holds the limit ${limit}, for which ${waiting.toLocaleString('en')} wait${alike}`
+  const waiters = `${waiting.toLocaleString('en')} ${waiting === 1 ? 'waiter' : 'waiters'}`
+  return `${holder.failure}; this run holds the limit ${limit}, which has ${waiters}${alike}`
 }
 
 /**

@@ -69,7 +69,7 @@ describe('a long queue of a limit', () => {
   ])('is a problem if it is held by %s', async (_, definition, endpoint, failure) => {
     const problems = await blockedQueuesOf({ definition, waiters: { [endpoint]: LONG } })
     const cause = expect.stringContaining(
-      `${failure}; it holds the limit per-endpoint/${endpoint}, for which ${LONG} wait`,
+      `${failure}; this run holds the limit per-endpoint/${endpoint}, which has ${LONG} waiters`,
     )
     expect(problems).toMatchObject([{ type: definition.type, id: `${endpoint}-0`, count: LONG, cause }])
   })
