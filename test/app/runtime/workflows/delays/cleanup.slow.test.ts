@@ -137,6 +137,27 @@ describe('a cleanup is given up after its cleanupTimeout', () => {
   })
 })
 
+it('cleanupTimeout does not interrupt an attempt that stores checkpoints', () => {
+  const rental = new Rental()
+  const handler = (ctx: Context) =>
+    BEGINNINGS['a cancel']!(ctx, () =>
+      ctx.step('upload', async (step) => {
+        for (let part = 0; part < 20 && !step.signal.aborted; part++) {
+          step.progress(part)
+          await rental.sleep(1_000)
+        }
+        rental.effects.push(step.signal.aborted ? 'aborted' : 'uploaded')
+      }),
+    )
+  return rental.run(handler, async ({ app }) => {
+    const run = await app.start('flow')
+    await rental.sleep(1_000)
+    await run.cancel()
+    await rental.sleep(25_000)
+    expect(rental.effects).toEqual(['uploaded'])
+  })
+})
+
 it('steps that run at the same time count only once', () => {
   const rental = new Rental()
   const handler = (ctx: Context) =>
