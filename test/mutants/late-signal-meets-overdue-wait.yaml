@@ -4,8 +4,8 @@ killedBy:
   simulation: delays
   seed: 7
 edits:
-  - file: src/app/model/workflow/definitions/definition.ts
+  - file: src/app/runtime/drivers/runs/driver.ts
     text: |-
-      if (mayBringSignal) fireOverdueStepTimers(ctx)
+      !calls.some(mayBringSignal)
     replacement: |-
-      void mayBringSignal
+      !calls.some(mayBringSignal) || calls.length > 0

@@ -92,14 +92,14 @@ export function toEntityCommands<
 >(
   commands: Commands,
   handlers: CommandHandlers<NoInfer<Commands>, Context>,
-  around: (ctx: Context, handle: () => unknown, name: string) => unknown = (_ctx, handle) => handle(),
+  around: (ctx: Context, handle: () => unknown) => unknown = (_ctx, handle) => handle(),
 ): Record<string, (ctx: unknown, ...args: unknown[]) => unknown> {
   const entries = Object.entries(handlers) as [string, (ctx: Context, fields: unknown) => unknown][]
   return Object.fromEntries(
     entries.map(([name, handler]) => {
       const { parse } = commands[name]!
       const positional = (ctx: unknown, ...args: unknown[]) =>
-        around(ctx as Context, () => handler(ctx as Context, parse(args)), name)
+        around(ctx as Context, () => handler(ctx as Context, parse(args)))
       return [name, positional]
     }),
   )

@@ -1,6 +1,6 @@
 /** No signal or update overtakes what has happened over five seconds before it, however far its run is behind. */
 import { describe, expect, it } from 'vitest'
-import { graph, type Run, task, type WorkflowContext } from '../../../../../src/app/index.js'
+import { fn, graph, limit, type Run, task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { errorOf } from '../../entities/fixtures.js'
 import { commitsOf, DELAYS, type Delay, type Setup, useFirstFormat, withFlow } from './fixtures.js'
 
@@ -204,6 +204,92 @@ describe('a graph in a paused app', () => {
       expect(await run.result()).toBe('expired')
     }
     return withFlow(WAITS['a timeout'], check, { modules: [claim, decide] })
+  })
+})
+
+describe('in a paused app, a signal that comes long after the runTimeout', () => {
+  const options = { shards: 1, runTimeout: timeout } as const
+  const SHAPES: Readonly<Record<string, (pay: () => void) => object>> = {
+    'complete a graph': () => graph('claim', options, (w) => w.waitForSignal('approve')),
+    'end a wait': (pay) =>
+      workflow('claim', options, async (ctx) => {
+        await ctx.waitForSignal('approve')
+        await ctx.nonCancellable(() => ctx.step('pay', pay))
+      }),
+    'reach a handler': (pay) =>
+      workflow('claim', options, async (ctx) => {
+        ctx.onSignal('approve', () => ctx.nonCancellable(() => ctx.step('pay', pay)))
+        await ctx.sleep('collect', '1h')
+      }),
+  }
+
+  it.each(Object.keys(SHAPES))('does not %s', (shape) => {
+    let payments = 0
+    const claim = SHAPES[shape]!(() => void payments++)
+    const check = async (setup: Setup) => {
+      const run = await setup.app.start('claim')
+      await setup.cluster.clock.sleep('500ms')
+      const resume = await DELAYS['a pause'](setup)
+      await setup.cluster.clock.sleep('51s')
+      await errorOf(run.signal('approve', true))
+      await resume()
+      await setup.cluster.clock.sleep('5s')
+      const { status } = await run.describe()
+      expect({ status, payments }).toEqual({ status: 'failed', payments: 0 })
+    }
+    return withFlow(WAITS['a timeout'], check, { modules: [claim] })
+  })
+})
+
+it('a late approval loses in an app that was paused while a step was about to give way on a limit', () => {
+  let sleep = async () => {}
+  const rate = limit('rate', { rate: { count: 1, per: '1m' } })
+  const renderer = limit('renderer', { concurrency: 1 })
+  const exportAll = task('export', { limit: [rate, renderer] }, () => {})
+  const preview = fn('preview', { shards: 1, limit: renderer }, () => sleep())
+  const lookup = fn('lookup', { shards: 1, limit: rate }, () => {})
+  const handler: Handler = (ctx) => {
+    void ctx.run(exportAll)
+    return WAITS['a timeout'](ctx)
+  }
+  const check = async (setup: Setup) => {
+    const { app, cluster } = setup
+    sleep = () => cluster.clock.sleep('4s')
+    await app.start(preview)
+    const run = await app.start('flow')
+    await cluster.clock.sleep('1s')
+    // The export gives its start of the rate to the lookup. Once it has the renderer, it waits a second for the rate.
+    await app.start(lookup)
+    while (!(await commitsOf(setup, run.id)).includes('graceUntil')) await cluster.clock.sleep(50)
+    const resume = await DELAYS['a pause'](setup)
+    expect(await commitsOf(setup, run.id)).not.toContain('permitGraceEnded')
+    await cluster.clock.sleep('51s')
+    await run.signal('approve', true)
+    await resume()
+    expect(await run.result()).toBe('expired')
+  }
+  return withFlow(handler, check, { modules: [exportAll, preview, lookup] })
+})
+
+describe('in a paused app, a start replaces a graph whose last wait has long timed out', () => {
+  it.each([
+    ['without a limit', {}],
+    ['with a limit', { limit: limit('claims', { concurrency: 5 }) }],
+  ])('once that graph has ended, %s', (_, options) => {
+    const claim = graph('claim', { shards: 1, ...options }, (w) => w.optional(w.waitForSignal('approve', { timeout })))
+    const check = async (setup: Setup) => {
+      const reuse = { id: 'a', reuseId: 'ifEnded' } as const
+      const first = await setup.app.start(claim, undefined, reuse)
+      const outcome = errorOf(first.result({ timeout: '5m' }))
+      await setup.cluster.clock.sleep('500ms')
+      await DELAYS['a pause'](setup)
+      await setup.cluster.clock.sleep('51s')
+      const second = await setup.app.start(claim, undefined, { ...reuse, withSignal: { name: 'approve' } })
+      const history = await second.history()
+      expect(await outcome).toBe('no error')
+      expect(history.map(({ type }) => type)).not.toContain('timerFired')
+    }
+    return withFlow(WAITS['a timeout'], check, { modules: [claim] })
   })
 })
 
