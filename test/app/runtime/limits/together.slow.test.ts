@@ -3,9 +3,10 @@ import { describe, expect, it } from 'vitest'
 import { fn, graph, type Limit, limit, type StartOptions, task, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { LIMITER } from '../../../../src/app/model/limit/protocol.js'
+import { genericLimiter } from '../../../../src/app/runtime/storage/inspect/limits.js'
 import { shardsOf } from '../../../../src/app/runtime/storage/inspect/lists.js'
 import { APP_FORMAT, FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
-import { type Fixture, scenario, setAppFormat, upTo } from '../entities/fixtures.js'
+import { type Fixture, scenario, setAppFormat, suspend, upTo } from '../entities/fixtures.js'
 import { Calls, limitsOf, type Work } from './fixtures.js'
 
 const SHARDS = { shards: 2 }
@@ -216,6 +217,40 @@ describe('work that needs two limits', () => {
   )
 })
 
+describe('a run that holds a, and whose step needs b, beside a job that has given way on a and returns from b', () => {
+  const [a, b] = [limit('a', { concurrency: 1 }), limit('b', { concurrency: 1 })]
+  const blocker = workflow('blocker', { limit: b, ...SHARDS }, (ctx) => ctx.waitForSignal('go'))
+  const both = fn('both', { limit: [a, b], ...SHARDS }, () => {})
+  const nested = workflow('nested', { limit: a, onFailure: 'fail', ...SHARDS }, async (ctx) => {
+    await ctx.waitForSignal('go')
+    await ctx.step('work', { limit: b }, () => {})
+  })
+
+  it.each([
+    { limiter: 'a', first: 'nested', second: 'blocker' },
+    { limiter: 'b', first: 'blocker', second: 'nested' },
+  ])('is not taken for a deadlock while a request is on its way to $limiter', ({ limiter, first, second }) =>
+    scenario({ modules: [blocker, both, nested] }, async ({ app, cluster, hosts }) => {
+      for (const type of ['blocker', 'both', 'nested']) {
+        await app.start(type, undefined, { id: 'run' })
+        await cluster.clock.sleep('1s')
+      }
+      await app.getRun(first, 'run').signal('go')
+      await cluster.clock.sleep('1s')
+      await suspend(cluster, genericLimiter as never, limiter)
+      await hosts[0]!.restart()
+      await app.getRun(second, 'run').signal('go')
+      // Only a run that is in memory is watched for deadlocks, and any call loads it.
+      await app.getRun(nested, 'run').retry()
+      await cluster.clock.sleep('20s')
+      await app.resumeEntity(genericLimiter.type, limiter)
+      await cluster.clock.sleep('10s')
+      const { status, error } = await app.getRun(nested, 'run').describe()
+      expect({ status, error }).toEqual({ status: 'completed', error: undefined })
+    }),
+  )
+})
+
 describe('in an app whose upgrade from 0.7.0 is not finalized', () => {
   const limits = { export: [provider, renderer], lookup: [provider], preview: [renderer] }
 
@@ -249,4 +284,19 @@ describe('in an app whose upgrade from 0.7.0 is not finalized', () => {
       expect(calls.peak('export')).toBe(2)
       expect(await limitsOf(cluster.db)).toEqual([])
     }))
+
+  it('a job that has begun to give way does not deadlock on a host that has yet to learn of finalizing', () => {
+    const [a, b] = [limit('a', { concurrency: 1 }), limit('b', { concurrency: 1 })]
+    return withQueue('fn', { both: [a, b], a: [a], b: [b] }, async ({ fill, calls, cluster }) => {
+      await fill('b', { count: 1, ms: 30_000 })
+      await fill('a', { count: 1, ms: 10_000 })
+      await fill('both', { count: 1, ms: 10 })
+      await cluster.clock.sleep('1s')
+      // The job has asked for `a` in the new format, and now asks for `b` as such a host would.
+      await setAppFormat(cluster, FIRST_APP_FORMAT)
+      await fill('both', { count: 1, ms: 10 })
+      await cluster.clock.sleep('1m')
+      expect(calls.labels).toEqual(['b', 'a', 'both', 'both'])
+    })
+  })
 })

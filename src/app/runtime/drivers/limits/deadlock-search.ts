@@ -7,7 +7,8 @@ import { type Demand, LIMITER, parsePermitName } from '../../../model/limit/prot
 import type { LimiterState } from '../../../model/limit/state.js'
 import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
 import { mustGiveBack } from '../../../model/workflow/state/give-way.js'
-import { awaitedLimitOf, awaitedLimitsOf, isNeeded, tagOf } from '../../../model/workflow/state/permit-state.js'
+import type { Holder } from '../../../model/workflow/state/permit-index.js'
+import { isNeeded, neededPermitsOf, tagOf, waitersOf } from '../../../model/workflow/state/permit-state.js'
 import { allSteps, type RunState } from '../../../model/workflow/state/run.js'
 import { childrenOf } from '../../../model/workflow/state/status.js'
 import { childId } from '../../../model/workflow/steps/children.js'
@@ -73,13 +74,14 @@ class Search {
     const name = `${workflow}/${id}`
     // A permit without a step (`node`) is held by the whole run.
     if (permit.node === undefined) return this.#run(name, run!, path)
-    const limit = awaitedLimitOf(run!, permit.node)
+    const limit = queuedLimitOf(run!, permit.node)
     return limit === undefined ? null : this.#wait({ run: name, limit }, path)
   }
 
   /** A run cannot end while any of its steps or children is blocked. */
   async #run(name: string, run: RunState, path: readonly string[]): Promise<Wait[] | null> {
-    for (const limit of awaitedLimitsOf(run)) {
+    const limits = new Set(waitersOf(run).flatMap((waiter) => queuedLimitOf(run, waiter) ?? []))
+    for (const limit of limits) {
       const found = await this.#wait({ run: name, limit }, path)
       if (found !== null) return found
     }
@@ -108,4 +110,13 @@ class Search {
     this.#reads++
     return this.#reads <= READS_MAX
   }
+}
+
+/**
+ * Returns the limit in whose queue a step or the run is. A request that is still on its way does not count, because its
+ * arrival may make somebody give way. A run never learns the position of a request that its starter has made, with a `tag`.
+ */
+function queuedLimitOf(run: RunState, step: Holder): string | undefined {
+  const open = neededPermitsOf(run, step).find(({ grant }) => grant === undefined)
+  return open?.position !== undefined || open?.tag !== undefined ? open.limit : undefined
 }
