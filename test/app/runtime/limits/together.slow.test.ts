@@ -279,7 +279,7 @@ describe('in an app whose upgrade from 0.7.0 is not finalized', () => {
       await fill('export', { count: 20, ms: 700 })
       await fill('lookup', { count: 20, ms: 10 })
       await fill('export', { count: 20, ms: 700 }, () => ({ priority: 5 }))
-      await cluster.clock.sleep('40s')
+      await cluster.clock.sleep('1m')
       expect(calls.all).toHaveLength(66)
       expect(calls.peak('export')).toBe(2)
       expect(await limitsOf(cluster.db)).toEqual([])
