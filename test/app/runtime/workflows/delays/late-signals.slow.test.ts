@@ -175,6 +175,33 @@ describe('a signal that comes just too late', () => {
     }))
 })
 
+it('a wait for a past date takes no late signal after a deploy has added a handler', () => {
+  let isDeployed = false
+  let prepare = async () => {}
+  let onVerdict = () => {}
+  const handler: Handler = async (ctx) => {
+    const due = new Date(ctx.nowMs + 10_000)
+    if (isDeployed) ctx.onSignal('note', () => {})
+    await ctx.step('prepare', () => prepare())
+    const isApproved = await ctx.waitForSignal('approve', { timeout: due })
+    onVerdict()
+    return verdictOf(isApproved)
+  }
+  return withFlow(handler, async ({ app, cluster, worker, addWorker }) => {
+    prepare = () => cluster.clock.sleep('60s')
+    // The run never learns that the old code has seen the timeout, so the new code can still change the order.
+    onVerdict = () => worker.crash()
+    const run = await app.start('flow')
+    await cluster.clock.sleep('51s')
+    await run.signal('approve', true)
+    await cluster.clock.sleep('20s')
+    onVerdict = () => {}
+    isDeployed = true
+    await addWorker()
+    expect(await run.result({ timeout: '5m' })).toBe('expired')
+  })
+})
+
 it('a wait for a past date is stored as 0.7.0 expects, until the upgrade is finalized', () =>
   withFlow(
     (ctx) => ctx.sleep('overdue', new Date(0)),
