@@ -3,9 +3,11 @@ import { describe, expect, it } from 'vitest'
 import {
   type App,
   entity,
+  graph,
   NonRetryableError,
   type RunFilter,
   type RunList,
+  task,
   type WorkflowOptions,
   workflow,
 } from '../../../../src/app/index.js'
@@ -232,19 +234,84 @@ it('a second retry waits until the last run of an interrupted one has its place'
   return t.run(body, 1)
 })
 
-it.each<[string, (runs: RunList) => Promise<number>, number[]]>([
+/** These changes reach all their runs at once. So one of the hosts hangs, and then dies, to interrupt them halfway. */
+async function interrupt(t: Deliveries, status: Repair['status'], apply: Repair['apply']): Promise<void> {
+  const { cluster, hosts } = t.fixture
+  const operator = await cluster.app({ name: 'test', timeout: '200ms' })
+  hosts[1]!.pause()
+  expect(await errorOf(apply(t.list({ status }, operator)))).toMatch(/ [1-9]\d* runs of deliver were .* may remain/)
+  hosts[1]!.crash()
+  await hosts[1]!.restart()
+  await cluster.clock.sleep('1m')
+}
+
+describe.each<[string, Repair['apply'], number[]]>([
   ['retry', (runs) => runs.retry(), MESSAGES],
   ['restart', (runs) => runs.restart('send'), MESSAGES],
   ['complete', (runs) => runs.complete('send', false), MESSAGES.slice(1)],
-])('stuck runs keep their places in a bulk %s', (_, apply, expected) => {
-  const t = new Deliveries({ onFailure: 'wait' })
+])('a bulk %s of stuck runs', (_, apply, expected) => {
+  function withStuckRuns(body: (t: Deliveries) => Promise<void>): Promise<void> {
+    const t = new Deliveries({ onFailure: 'wait' })
+    return t.run(async () => {
+      await t.startByEntity()
+      t.service = 'up'
+      await body(t)
+    })
+  }
+
+  it('keeps their places in several calls with a limit', () =>
+    withStuckRuns(async (t) => {
+      expect(await apply(t.list({ status: 'stuck', limit: 1 }))).toBe(1)
+      await t.settle()
+      expect(await apply(t.list({ status: 'stuck' }))).toBe(1)
+      await t.expectOrder(expected)
+    }))
+
+  it('keeps their places if it is interrupted and repeated', () =>
+    withStuckRuns(async (t) => {
+      // With further queues, both hosts have stuck runs.
+      t.service = 'down'
+      for (const key of ['c', 'd', 'e', 'f']) await t.fixture.app.start(t.deliver, { key, n: 0 }, { id: key })
+      await t.settle()
+      t.service = 'up'
+      await interrupt(t, 'stuck', apply)
+      expect(await apply(t.list({ status: 'stuck' }))).toBeGreaterThan(0)
+      await t.expectOrder(expected)
+    }))
+})
+
+it('a bulk override keeps the places of stuck graphs', () => {
+  const delivered: number[] = []
+  const address = task('address', () => 'wrong')
+  const send = task('send', (_, to: string, n: number) => {
+    if (to === 'wrong') throw new NonRetryableError('no such address')
+    delivered.push(n)
+  })
+  const deliver = graph('deliver', { shards: 4, limit: inOrder.key('a') }, (w, n: number) =>
+    w.run(send, w.run(address), n),
+  )
+  return scenario({ modules: [address, send, deliver] }, async ({ app, cluster }) => {
+    for (const n of MESSAGES) await app.start(deliver, n)
+    for (const _ of MESSAGES) {
+      await cluster.clock.sleep('1s')
+      expect(await app.listRuns({ workflow: deliver, status: 'stuck', limit: 5 }).override('address', 'right')).toBe(1)
+    }
+    await cluster.clock.sleep('1s')
+    expect(delivered).toEqual(MESSAGES)
+  })
+})
+
+it('the runs that an interrupted bulk delete leaves are retried in order', () => {
+  const t = new Deliveries()
   return t.run(async () => {
-    await t.startByEntity()
+    await t.startByCaller()
+    await interrupt(t, 'failed', (runs) => runs.delete())
+    const left = (await all(t.list({ status: 'failed' }))).map(({ id }) => id)
+    expect(left.length).toBeGreaterThan(1)
     t.service = 'up'
-    expect(await apply(t.list({ status: 'stuck', limit: 1 }))).toBe(1)
+    await t.list({ status: 'failed' }).retry()
     await t.settle()
-    expect(await apply(t.list({ status: 'stuck' }))).toBe(1)
-    await t.expectOrder(expected)
+    for (const key of KEYS) expect(t.orderOf(key)).toEqual(MESSAGES.filter((n) => left.includes(idOf({ key, n }))))
   })
 })
 
