@@ -51,9 +51,7 @@ keeps its apps, unless you name others.`,
       'likewise for an app host or console; the name is also its user name',
       subjectParser('host'),
     )
-    .option('--apps <name,…>', 'make the --host certificates valid only for these apps', (text, previous?: string[]) =>
-      commaList(text, previous).map(appName),
-    )
+    .option('--apps <name,…>', 'make the --host certificates valid only for these apps', parseApps)
     .option('--user <name>', 'a user', subjectParser('user'))
     .option('--cluster <name>', 'the cluster name in the certificates of a new CA (default: holdfast)')
     .addOption(expiresInOption())
@@ -137,6 +135,14 @@ function describeApps({ kind, hosts }: CertificateRequest): string {
   if (kind !== 'host') return '-'
   const apps = hosts.filter(isAppUri).map((uri) => uri.slice(appUri('').length))
   return apps.join(',') || '(all)'
+}
+
+/** A second --apps looks as if it applied only to the next --host. Merging the two would let each app pose as the other. */
+function parseApps(text: string, previous?: readonly string[]): string[] {
+  if (previous === undefined) return commaList(text).map(appName)
+  throw new InvalidArgumentError(
+    'Expected --apps once, because it applies to every --host. Run one command for each app.',
+  )
 }
 
 /** Returns the parser of --node, --host or --user, which collects the values of a repeated flag. */

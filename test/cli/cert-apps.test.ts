@@ -50,6 +50,7 @@ it('the table shows the apps of each host certificate, and --apps leaves nodes a
 
 it.each([
   ['create --apps shop --user ann', '--apps shop applies only to --host'],
+  ['create --apps shop --host shop=10.0.0.1 --apps blog --host blog=10.0.0.1', 'Run one command for each app'],
   ['create --apps shop/cart --host web=10.0.0.1', 'the name of the app'],
 ])('cert %s is refused', async (line, problem) => {
   expect(await cert(line)).toMatchObject({ exit: 2, err: expect.stringContaining(problem) })
