@@ -1,4 +1,4 @@
-import type { Arguments, Immutable, ImmutableArguments, Result } from '../app/model/entity/types.js'
+import type { Arguments, Immutable, Result } from '../app/model/entity/types.js'
 import type { DataArguments, DataField } from '../app/model/workflow/api/sent-types.js'
 import type { Duration } from '../common/base/parse-duration.js'
 import type { ClientError } from './errors.js'
@@ -206,9 +206,7 @@ export interface RemoteEntityMethods<Views, Live = unknown> extends Watchable<Vi
  * {@link ClientError} is `OUTCOME_UNKNOWN`: it may then have run, or may still run after later ones.
  */
 export type RemoteEntity<Commands, Views, Live = unknown> = RemoteEntityMethods<Views, Live> & {
-  readonly [Name in keyof Commands]: (
-    ...args: ImmutableArguments<Arguments<Commands[Name]>>
-  ) => Promise<Result<Commands[Name]>>
+  readonly [Name in keyof Commands]: (...args: Immutable<Arguments<Commands[Name]>>) => Promise<Result<Commands[Name]>>
 }
 
 /** Selects the page of a list that follows the one with this `cursor`. */

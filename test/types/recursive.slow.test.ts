@@ -34,6 +34,7 @@ const STABLE = [
   '<T extends [Box, string]>(x: Immutable<T>): number => x[0].n',
   '<T extends unknown[]>(x: Immutable<[string, ...T]>): string => x[0]',
   "(x: Immutable<[number, number] & { unit: 'm' }>): 'm' => x.unit",
+  '(x: Immutable<number[] & { unit?: string }>): string | undefined => x.unit',
 ]
 
 const CASES = [
@@ -51,6 +52,16 @@ const CASES = [
     program: `${PRELUDE}
       export const items = <T>(state: Immutable<{ list: T[] }>): Immutable<T>[] => [...state.list]
       export const first = <T>(pair: Immutable<[T, string]>): Immutable<T> => pair[0]`,
+  },
+  {
+    title: 'generic code can pass on read-only arguments, as with 0.7.0',
+    program: `import type { EntityContext, Immutable } from 'holdfast/app'
+      import type { RemoteEntity } from 'holdfast/browser'
+      type Handlers<Args extends unknown[]> = { add(first: never, ...args: Args): void }
+      export const emit = <Args extends unknown[]>(ctx: EntityContext<object, Handlers<Args>>, args: Immutable<Args>) =>
+        ctx.emit('add', ...args)
+      export const call = <Args extends unknown[]>(remote: RemoteEntity<Handlers<Args>, object>, args: Immutable<Args>) =>
+        remote.add(...args)`,
   },
 ].map((each, at) => ({ ...each, file: `case-${at}.ts` }))
 
