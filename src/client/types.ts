@@ -84,7 +84,8 @@ export interface BatchOptions extends CallOptions {
   readonly codec?: Codec | undefined
   /**
    * Makes a {@link ConditionFailedError} include the current value as well as its version. The value can still be
-   * missing if the values exceed 1 MiB in total, or if the request was retried. In that case, read the key.
+   * missing if the values exceed 1 MiB in total, if many conditions fail on large values at once, or if the request was
+   * retried. In that case, read the key.
    *
    * @defaultValue false
    */

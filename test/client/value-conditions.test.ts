@@ -161,6 +161,12 @@ it('says so if raw bytes are equal, and only their codecs differ', async () => {
   expect(message).toContain('has the expected bytes, and only its encoding differs: it is stored as utf8')
 })
 
+it('does not blame the encoding if different values happen to have the same bytes', async () => {
+  await db.put(KEY, 1, { codec: 'json' })
+  const { message } = await failureOf(db.put(KEY, 2, { ifValue: 49 }))
+  expect(message).not.toContain('encoding')
+})
+
 it('names the codecs if the reply has no value, as after a retry', () => {
   const key = encodeKey(KEY)
   const error = new RawConditionError('it failed', [{ key, version: 7 as Version, codec: 'utf8', value: null }])
