@@ -2,7 +2,7 @@ breaks: a bulk stop takes a run that waits with a permit after those that wait f
 standsFor: a cancel that starts runs which needed only one more limit
 killedBy:
   test: test/app/runtime/limits/bulk-stop
-  title: starts no run that waits for one of several limits
+  title: starts no run that waits for a step's limit that sleeping runs hold
 edits:
   - file: src/app/runtime/caller/bulk-stop.ts
     text: |-

@@ -40,12 +40,23 @@ function withStep(work: Work, options: object, stepOptions: object = {}): Job {
   )
 }
 
+/** The first urgent runs hold `three` while they sleep. All others hold `first`, and their step waits for `three`. */
+function behindSleepers(work: Work): Job {
+  const isSleeper = (id: string) => /^(blocker|urgent)-[12]$/.test(id)
+  const limitOf = (id: string) => (isSleeper(id) ? three : first)
+  return workflow('job', { shards, limit: limitOf }, async (ctx, id: string) => {
+    if (!isSleeper(id)) return ctx.step('work', { limit: three }, (step) => work(step, id))
+    await ctx.sleep('nap', id.startsWith('blocker') ? '2500ms' : '1h')
+  })
+}
+
 const WAITS = {
   "a run's limit": (work) => withStep(work, { limit: three }),
   'an ordered limit': (work) => withStep(work, { limit: inOrder }),
   "a task's limit": (work) => fn('job', { shards, limit: three }, work),
   "an inline step's limit": (work) => withStep(work, {}, { limit: three }),
   "a step's limit, under a run's limit": (work) => withStep(work, { limit: six }, { limit: three }),
+  "a step's limit that sleeping runs hold": behindSleepers,
   'one of several limits': (work) => withStep(work, { limit: chainedLimitsOf }),
   'a slot of a function': (work) => withStep(work, { concurrencyPerHost: 2 }),
   'a slot of a task': (work) => fn('job', { shards, concurrencyPerHost: 2 }, work),
