@@ -42,5 +42,6 @@ export function explainWrongCertificate(
   const addresses = [...new Set(runners.flatMap(({ address }) => address ?? []))].sort()
   const problem = `the certificate of host-${host.id} is not for ${rejected.address}, whose runner passes connections to it`
   const command = `holdfast cert create certs --host ${app}=${addresses.join()}`
-  return `${problem}; issue one for all machines with \`${command}\`, and copy it to each runner's --app-certs`
+  const advice = `issue one for all machines with \`${command}\`, adding any name that your load balancer verifies`
+  return `${problem}; ${advice}, and copy it to each runner's --app-certs`
 }
