@@ -1,6 +1,6 @@
 // Keeps the console of `npm start` busy with orders for ten minutes. Some retry, and some get stuck for you to repair.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect } from 'holdfast'
+import { connect, HoldfastError } from 'holdfast'
 import { createApp, graph, NonRetryableError, SkipBranch, task } from 'holdfast/app'
 import { Counter } from '../entities/counter.js'
 import { totals } from './totals.js'
@@ -55,5 +55,10 @@ async function placeOrders(): Promise<void> {
   console.log('That was the last order. This host goes on serving repairs until Ctrl-C.')
 }
 
+/** Ctrl-C closes the app, which ends the call in progress. */
+function ignoreShutdown(error: unknown): void {
+  if (!(error instanceof HoldfastError && error.code === 'CANCELLED')) throw error
+}
+
 if (process.argv.length > 2) console.log('Places orders on the cluster of `npm start`, until Ctrl-C. No options.')
-else await placeOrders()
+else await placeOrders().catch(ignoreShutdown)
