@@ -54,9 +54,8 @@ function describeDifference(expected: ValueCondition, { codec, value }: FailedCo
     const how = hasSameCodec ? `both are ${codec}, but their bytes differ, as with another order of properties` : codecs
     return `has the expected value, and only its encoding differs: ${how}`
   }
-  // Two codecs can give different values the same bytes, such as 1 in JSON and 49 in msgpack.
-  const isRaw = codec === 'bytes' || expected.codec === 'bytes'
-  return hasSameBytes && isRaw ? `has the expected bytes, and only its encoding differs: ${codecs}` : null
+  // The values may differ, because 1 in JSON and 49 in msgpack are the same byte.
+  return hasSameBytes ? `has the expected bytes, but another encoding: ${codecs}` : null
 }
 
 /** A Buffer equals a Uint8Array with the same content, because the codec `bytes` does not tell them apart. */
