@@ -40,7 +40,7 @@ export interface Outcome {
   readonly repairs: number
   readonly deliveries: readonly Delivery[]
   readonly unreadSignals: readonly string[]
-  /** Whether the run has ever been stuck for lack of a worker. */
+  /** Whether the run or one of its children has ever been stuck for lack of a worker. */
   readonly lackedWorker: boolean
 }
 
@@ -191,7 +191,7 @@ export class Trial {
       repairs: this.#repairs,
       deliveries,
       unreadSignals: unreadSignals.map(({ name }) => name),
-      lackedWorker: history.some(({ type }) => type === 'noWorker'),
+      lackedWorker: history.some(showsMissingWorker),
     }
   }
 }
@@ -203,6 +203,10 @@ interface Reached {
 
 function isMessage(action: Action): action is Message {
   return action.type !== 'cancel'
+}
+
+function showsMissingWorker({ type, error = '' }: { type: string; error?: string }): boolean {
+  return type === 'noWorker' || (type === 'childStuck' && /no host has the function|no worker for task/.test(error))
 }
 
 function hasPublished({ published = {} }: RunDescription, { afterPublished = [] }: Cancel): boolean {
