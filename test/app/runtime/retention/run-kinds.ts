@@ -140,8 +140,6 @@ export const RUN_KINDS: Record<string, RunKind> = {
     define: sleeping,
     drive: atStep('nap', (run) => run.cancel()),
     row: /cancelled/,
-    // The other scan is not part of the deletion. The timer index still had the deadline of the run's cleanup.
-    scans: 2,
   },
   'a run that was terminated in its sleep': {
     define: sleeping,
