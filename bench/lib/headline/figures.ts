@@ -127,10 +127,10 @@ export function functionFigures(measured: PartResults['functions'], prefix = 'Wo
 
 function coldFunctionFigures(measured: PartResults['functions']): Figure[] {
   const heaviest = measured.toSorted((a, b) => b.callers - a.callers).slice(0, 1)
-  // Results that were recorded before 0.7.0 have no cold figures.
-  const cold = heaviest
-    .filter(({ results }) => results.every((result) => result.cold !== undefined))
-    .map(({ callers, results }) => ({ callers, results: results.map((result) => ({ ...result, ...result.cold })) }))
+  const cold = heaviest.map(({ callers, results }) => ({
+    callers,
+    results: results.map((result) => ({ ...result, ...result.cold })),
+  }))
   return functionFigures(cold, 'The same, in the first runs of new processes, ')
 }
 
