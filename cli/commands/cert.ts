@@ -137,7 +137,7 @@ function describeApps({ kind, hosts }: CertificateRequest): string {
   return apps.join(',') || '(all)'
 }
 
-/** A second --apps looks as if it applied only to the next --host. Merging the two would let each app pose as the other. */
+/** Refuses a repeated --apps. Users would expect each to apply to the next --host, but every certificate would get all apps. */
 function parseApps(text: string, previous?: readonly string[]): string[] {
   if (previous === undefined) return commaList(text).map(appName)
   throw new InvalidArgumentError(

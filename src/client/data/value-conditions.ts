@@ -54,7 +54,7 @@ function describeDifference(expected: ValueCondition, { codec, value }: FailedCo
     const how = hasSameCodec ? `both are ${codec}, but their bytes differ, as with another order of properties` : codecs
     return `has the expected value, and only its encoding differs: ${how}`
   }
-  // The values may differ, because 1 in JSON and 49 in msgpack are the same byte.
+  // Equal bytes do not mean equal values: the byte 0x31 is 1 in JSON, and 49 in msgpack.
   return hasSameBytes ? `has the expected bytes, but another encoding: ${codecs}` : null
 }
 
