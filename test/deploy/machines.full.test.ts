@@ -101,15 +101,15 @@ describe.skipIf(!canBootMachines)(
       it('fails no request while the services move to another folder, as in an upgrade', async () => {
         const commands = step('Upgrading')
         const upgrade = async () => {
-          for (const machine of site.machines) await machine.run('cp -a /opt/holdfast/node/. /opt/holdfast/0.8.0')
+          for (const machine of site.machines) await machine.run('cp -a /opt/holdfast/node/. /opt/holdfast/next')
           for (const link of ['/opt/holdfast/node', '/opt/holdfast/runner']) {
             for (const [at, machine] of site.machines.entries())
-              await machine.run(commands.block(link, { '10.0.0.1': `10.0.0.${at + 1}` }))
+              await machine.run(commands.block(link, { 'X.Y.Z': 'next', '10.0.0.1': `10.0.0.${at + 1}` }))
           }
         }
         const report = await visitAndPrint({ name: 'Holdfast is upgraded', inject: upgrade })
         expect(report).toMatchObject({ failures: [], violations: [] })
-        expect(await site.machines[0]!.run('pgrep --list-full --full child/main')).toContain('/opt/holdfast/0.8.0/')
+        expect(await site.machines[0]!.run('pgrep --list-full --full child/main')).toContain('/opt/holdfast/next/')
       })
 
       it('fails no request while each machine is rebooted in turn', async () => {
