@@ -9,6 +9,7 @@ import type { RestoreTarget } from '../../server/backup/restore.js'
 import type { PeerMessage } from '../../store/replicas/base/ports.js'
 import type { Store } from '../../store/replicas/loop/store.js'
 import { knownState } from '../../store/replicas/node/state/known-state.js'
+import { slicesNeededBy } from '../../store/replicas/node/state/needed-slices.js'
 import {
   type NodeIdentity,
   newIdentity,
@@ -146,6 +147,10 @@ export class SimNode {
       const corrupt = running.wal!.corruptIndexes(range).find((index) => index > applied)
       if (corrupt !== undefined) return `has corrupt entry ${corrupt} of range ${range}`
     }
+    // The database drops a corrupt record some time before the store invalidates the replica that needs it.
+    const { gaps } = running.state!
+    const lacksRecords = !gaps.isEmpty && gaps.missing(slicesNeededBy([...running.store!.replicas])).length > 0
+    if (lacksRecords) return 'lacks records that were corrupt'
     return null
   }
 

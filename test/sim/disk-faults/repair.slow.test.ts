@@ -59,6 +59,14 @@ describe('repair of a corrupt state from other replicas', () => {
     expect(lines).not.toContain('snapshot installed')
   })
 
+  it('has finished once the simulator calls the cluster recovered', async () => {
+    const { cluster } = await startWithData('recovered')
+    corruptRecord(cluster, 3, (puts) => puts.find(({ key }) => Buffer.from(key).includes(KEYS[7]!)))
+    expect(await cluster.runWhile(() => cluster.whyNotRecovered !== null, 20_000)).toBe(true)
+    await cluster.checkStored()
+    expect(cluster.violations).toEqual([])
+  })
+
   it('needs no snapshot if all three replicas have corrupt change logs', async () => {
     const { cluster, db, lines } = await startWithData('journals')
     const isOutcome = ({ key }: DbRow) => storageOf(key) === 0 && rangeOfChangeLogKey(key) === DATA
