@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'yaml'
 import { freeAddress } from '../server/support.js'
+import { replaceIn } from './lifecycle/guides.js'
 import { readDeployFile } from './manifests.js'
 
 export const hasPrometheus = spawnSync('prometheus', ['--version']).status === 0
@@ -13,10 +14,9 @@ export const hasPrometheus = spawnSync('prometheus', ['--version']).status === 0
  * path of the configuration. Only the targets and the waiting times differ: an alert fires after a second.
  */
 function writePrometheusConfig(folder: string, intervalMs: number): string {
-  const alerts = readDeployFile('monitoring/alerts.yaml')
-    .replaceAll(/for: \d+m/g, 'for: 1s')
-    .replaceAll('offset 1h', 'offset 90s')
-    .replace('holdfast_backup_lag_seconds > 300', 'holdfast_backup_lag_seconds > 5')
+  const lag = 'holdfast_backup_lag_seconds{holdfast_cluster="default"}'
+  const shorterWaits = { 'offset 1h': 'offset 90s', [`${lag} > 300`]: `${lag} > 5` }
+  const alerts = replaceIn(readDeployFile('monitoring/alerts.yaml'), shorterWaits).replaceAll(/for: \d+m/g, 'for: 1s')
   writeFileSync(join(folder, 'alerts.yaml'), alerts)
   const shipped = parse(readDeployFile('monitoring/prometheus.yaml'))
   const jobs = shipped.scrape_configs.map((job: { job_name: string }) => ({
