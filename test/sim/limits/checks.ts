@@ -54,10 +54,12 @@ const JOB_CHECKS = {
     const waitMs = needlessWaitMs(observed)
     return waitMs > NEEDLESS_WAIT_MS_MAX ? `has waited ${Math.round(waitMs)} ms while all its limits had room` : null
   },
-  late({ setup, job, startMs }: Case) {
+  late(observed: Case) {
+    const { setup, job, startMs } = observed
     const idealWaitMs = setup.ideal[setup.jobs.indexOf(job)]!.startMs - job.arrivalMs
     const waitMs = startMs - job.arrivalMs
-    const isLate = idealWaitMs < 100 && waitMs > NEEDLESS_WAIT_MS_MAX + longestHoldMs(setup)
+    const allowedMs = NEEDLESS_WAIT_MS_MAX + longestHoldMs(setup) + waitForMoreUrgentMs(observed)
+    const isLate = idealWaitMs < 100 && waitMs > allowedMs
     return isLate ? `has waited ${Math.round(waitMs)} ms, but not at all in the ideal` : null
   },
   overtaken(observed: Case) {
@@ -115,6 +117,19 @@ function needlessWaitMs({ job, starts, startMs, moments }: Case): number {
   }
   const lengthsMs = stretches.map(({ fromMs, toMs }) => toMs - fromMs)
   return lengthsMs.filter((ms) => ms > LATENCY_MS_MAX).reduce((sum, ms) => sum + ms, 0)
+}
+
+/**
+ * Adds up the time in which a job had no room, because of more urgent jobs that began after it had arrived. A few
+ * milliseconds of latency can keep a job in the queue until those arrive, and then they rightly go first.
+ */
+function waitForMoreUrgentMs({ job, starts, startMs, moments }: Case): number {
+  const moreUrgent = starts.filter((start) => start.job.priority < job.priority && start.startMs > job.arrivalMs)
+  let totalMs = 0
+  for (const [at, fromMs] of moments.entries()) {
+    if (fromMs < startMs && !hasRoom(job, moreUrgent, fromMs)) totalMs += moments[at + 1]! - fromMs
+  }
+  return totalMs
 }
 
 /** Returns the starts that have taken a place which the waiting job could have had. */
