@@ -8,4 +8,4 @@ edits:
     text: |-
       steps.some(isCleanup)
     replacement: |-
-      false
+      steps.some(() => false)

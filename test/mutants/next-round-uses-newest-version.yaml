@@ -8,4 +8,4 @@ edits:
     text: |-
       version: run.version, target: mainStepOf(run).spec.target
     replacement: |-
-      version: definition.workflowVersion, target: definition.id
+      version: definition.workflowVersion!, target: `${definition.type}()@${definition.workflowVersion}`

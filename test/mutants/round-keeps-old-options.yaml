@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/reducers/turn-reducer.ts
     text: |-
-      if (turn.options !== undefined) applyRoundOptions
+      applyRoundOptions(run, turn.options, at)
     replacement: |-
-      if (false) applyRoundOptions
+      {}

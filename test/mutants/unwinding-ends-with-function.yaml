@@ -8,4 +8,4 @@ edits:
     text: |-
       indexOf(run).total('comingOutcomes') > 0
     replacement: |-
-      (unwinding === undefined && indexOf(run).total('comingOutcomes') > 0)
+      (run.function.unwinding === undefined && indexOf(run).total('comingOutcomes') > 0)
