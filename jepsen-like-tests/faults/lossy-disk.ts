@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { mkdir, open, readdir, rm } from 'node:fs/promises'
+import { mkdir, open, readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { fillDisk } from './disk-full.js'
@@ -63,6 +63,7 @@ export class LossyDisk {
     const names = await readdir(folder)
     const thaw = await hangDisk(this.mountPoint)
     try {
+      await this.#fillHoles()
       for (const name of names) for (const extent of await extentsOf(join(folder, name))) await this.#punchHoles(extent)
       return await fillDisk(this.#tmpfs)
     } finally {
@@ -82,6 +83,15 @@ export class LossyDisk {
     await run('umount', [this.mountPoint])
     await run('umount', [this.#tmpfs])
     await rm(this.#tmpfs, { recursive: true })
+  }
+
+  /**
+   * Allocates memory for the whole image, so that no other data can be lost. Earlier faults have left holes, and so has
+   * mkfs where it has zeroed the inode tables.
+   */
+  async #fillHoles(): Promise<void> {
+    const { size } = await stat(this.#image)
+    await run('fallocate', ['--length', String(size), this.#image])
   }
 
   /**
@@ -109,7 +119,6 @@ export class LossyDisk {
     return join(this.#tmpfs, 'disk.img')
   }
 
-  /** Allocates memory for the whole image, so that no other data can be lost. */
   async #mount(bytes: number): Promise<void> {
     await mkdir(this.mountPoint, { recursive: true })
     await mkdir(this.#tmpfs, { recursive: true })
@@ -119,7 +128,9 @@ export class LossyDisk {
     // The block size must equal the page size, because the loop driver reports success for a write that fits only in
     // part (Linux 6.18).
     const blocks = ['-b', String(BLOCK_BYTES)]
-    await run('mkfs.ext4', ['-q', '-F', '-m', '0', ...blocks, '-E', 'nodiscard', '-O', '^has_journal', this.#image])
+    // Otherwise the kernel would zero the inode tables at some later time, which leaves holes.
+    const extended = ['-E', 'nodiscard,lazy_itable_init=0']
+    await run('mkfs.ext4', ['-q', '-F', '-m', '0', ...blocks, ...extended, '-O', '^has_journal', this.#image])
     await this.#mountImage()
   }
 

@@ -223,4 +223,18 @@ describe.skipIf(noLossyDisks !== null)(`a disk that loses writes${skipNote(noLos
       expect((await readFile(each)).toString('latin1', 0, 4)).toBe('kept')
     }
   })
+
+  it('loses no metadata of files that are created meanwhile', async () => {
+    const disk = await LossyDisk.create({ directory, name: 'lossy', mebibytes: 64 })
+    scope.defer(disk.mountPoint, () => disk.remove())
+    const folder = join(disk.mountPoint, 'wal')
+    await mkdir(folder)
+    const undo = await disk.loseWrites(folder)
+    // Their inodes fill several blocks that have never been written.
+    const files = Array.from({ length: 200 }, (_, index) => join(disk.mountPoint, `new-${index}`))
+    for (const each of files) await writeFile(each, 'kept', { flush: true })
+    await undo()
+    await disk.dropCache()
+    for (const each of files) expect(await readFile(each, 'utf8')).toBe('kept')
+  })
 })
