@@ -53,6 +53,8 @@ const RATES = [
 const DURATIONS_MS = [10, 200, 1_000, 3_000, 3_000, 10_000, 10_000, 20_000, 60_000]
 const SINGLE_CALLS = 6
 const SLOTS_DEFAULT = 100
+/** A workflow's limit decides when its run begins, but we observe when its task does. So that task never waits for a slot. */
+export const SLOTS_OF_WORKFLOW_TASK = 1_000
 /** Virtual time is not free, so batches are cut until the ideal starts its last job within this time. */
 const LAST_START_MS_MAX = 180_000
 
@@ -139,7 +141,8 @@ function resourcesOf(
   type: number,
   tenant: number,
 ): Resource[] {
-  const { concurrencyPerHost = SLOTS_DEFAULT, limits: own } = types[type]!
+  const { form, limits: own } = types[type]!
+  const { concurrencyPerHost = form === 'workflow' ? SLOTS_OF_WORKFLOW_TASK : SLOTS_DEFAULT } = types[type]!
   const permits = own.map((index) => {
     const { rule, perKey } = limits[index]!
     return { id: `limit ${index}${perKey ? ` of tenant ${tenant}` : ''}`, ...rule }

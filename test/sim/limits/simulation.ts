@@ -10,7 +10,15 @@ import { simulate } from '../../../src/testing/index.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
 import { checkRenaming, checkSchedule, type Finding, type Observation, type ObservedStart } from './checks.js'
-import { describeSetup, type JobType, kindOf, randomSetup, type Setup, type SetupLimit } from './setups.js'
+import {
+  describeSetup,
+  type JobType,
+  kindOf,
+  randomSetup,
+  type Setup,
+  type SetupLimit,
+  SLOTS_OF_WORKFLOW_TASK,
+} from './setups.js'
 
 const ALWAYS_REQUIRED: readonly Finding['check'][] = ['exceeded', 'starved']
 const FINDINGS_SHOWN = 5
@@ -101,7 +109,8 @@ function definitionsOf(name: string, type: JobType, all: readonly Limit[], work:
   if (form === 'fn') return [fn(name, { ...options, shards }, (_, index: number) => work(index))]
   if (form === 'inline step')
     return [workflow(name, { shards }, (ctx, index: number) => ctx.step('work', limited, () => work(index)))]
-  const step = task(`${name}-work`, form === 'task' ? options : {}, (_, index: number) => work(index))
+  const taskOptions = form === 'task' ? options : { concurrencyPerHost: SLOTS_OF_WORKFLOW_TASK }
+  const step = task(`${name}-work`, taskOptions, (_, index: number) => work(index))
   const runOptions = { shards, ...(form === 'workflow' && limited) }
   return [step, workflow(name, runOptions, (ctx, index: number) => ctx.run(step, index))]
 }
