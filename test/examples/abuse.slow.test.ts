@@ -39,6 +39,8 @@ beforeAll(async () => {
 class Client {
   readonly #url: string
   readonly headers: Record<string, string>
+  /** How many requests a busy host has refused. */
+  shed = 0
 
   constructor(url: string, forwardedFor: string, headers: Record<string, string>) {
     this.#url = url
@@ -52,7 +54,9 @@ class Client {
     if (cookie !== undefined) this.headers.cookie = cookie
     const text = await response.text()
     const isJson = text !== '' && response.headers.get('content-type')?.includes('json')
-    return { ok: response.ok, text, value: isJson ? JSON.parse(text) : undefined }
+    const value = isJson ? JSON.parse(text) : undefined
+    if (response.status === 503 && value?.code === 'OVERLOADED') this.shed++
+    return { ok: response.ok, text, value }
   }
 
   /** Returns whether the request was accepted. */
@@ -72,6 +76,8 @@ interface Site {
   /** Each of the attacker's clients has another address in one IPv6 /64, and claims to forward for somebody else. */
   attacker(headers?: Record<string, string>): Client
   honest(headers?: Record<string, string>): Client
+  /** How many of the attacker's requests a busy host has refused. */
+  shed(): number
 }
 
 /** The auction's sessions need Better Auth, which limits sign-ups by itself. Here a cookie names the user instead. */
@@ -97,15 +103,18 @@ async function open(template: TemplateName): Promise<Site> {
   })
   onTestFinished(() => app.close())
   const url = new URL(app.url!).origin
-  let clients = 0
+  const attackers: Client[] = []
   return {
     app,
     attacker(headers = {}) {
-      clients++
-      const address = clients % 2 === 0 ? `${network}::${clients}` : `${network}:0:${clients}:0:0:1`
-      return new Client(url, `10.0.0.${clients % 250}, ${address}`, headers)
+      const n = attackers.length + 1
+      const address = n % 2 === 0 ? `${network}::${n}` : `${network}:0:${n}:0:0:1`
+      const client = new Client(url, `10.0.0.${n % 250}, ${address}`, headers)
+      attackers.push(client)
+      return client
     },
     honest: (headers = {}) => new Client(url, `${network}:1::1`, headers),
+    shed: () => attackers.reduce((sum, client) => sum + client.shed, 0),
   }
 }
 
@@ -219,7 +228,7 @@ const VISITS = {
 interface Attack {
   readonly template: keyof typeof VISITS
   readonly what: string
-  /** How many of the attempts succeed. Honest visitors who share an address get as many. */
+  /** How many of the attempts succeed on a host that keeps up. Honest visitors who share an address get as many. */
   readonly accepted: number
   run(site: Site): Promise<number>
 }
@@ -379,7 +388,10 @@ it.for(ATTACKS.map((attack) => [attack.template, attack.what, attack] as const))
   'the template %s withstands %s',
   async ([template, , { run, accepted }]) => {
     const site = await open(template)
-    expect.soft(await run(site)).toBe(accepted)
+    const succeeded = await run(site)
+    expect.soft(succeeded).toBeLessThanOrEqual(accepted)
+    // On a slow machine, the host can shed a request that its access rule has already charged to the quota.
+    expect.soft(succeeded + site.shed()).toBeGreaterThanOrEqual(accepted)
     await VISITS[template](site)
   },
 )
