@@ -41,6 +41,11 @@ const TRANSFER_SILENT_INTERVALS_MAX = 20
  * because they rely on node heartbeats (decision 0033).
  */
 const IDLE_PING_INTERVAL_MS = { control: 1_000, large: 2_000 }
+/**
+ * One in this many pings on the control channel fills a packet, beginning with the first. A path with a wrong MTU still
+ * carries heartbeats, so a node that no client can use would otherwise remain the leader of its idle ranges.
+ */
+const PINGS_PER_PADDED_PING = 5
 const RECONNECT_BACKOFF = { initialMs: 50, maxMs: 1_000 }
 /** Means that no frame has been sent yet. It is lower than any pong count. */
 const NO_FRAME = -1
@@ -262,11 +267,15 @@ export class PeerChannel {
       const what = this.#isUp ? `no ping was answered ${waited}` : `no answer to the connection attempt ${waited}`
       return this.#fail(connection, `${this.#peer.peerAddress}: ${what}`)
     }
-    if (this.#isUp && this.#keepalive.shouldPing) {
-      this.#pings++
-      connection.writer.writeAlone(this.#trackUnsent(encodePeerPing(this.#header())), this.#keepalive.onPingQueued())
-    }
+    if (this.#isUp && this.#keepalive.shouldPing) this.#ping(connection)
     this.#schedulePing(connection)
+  }
+
+  #ping({ writer }: Connection): void {
+    const isPadded = this.#kind === 'control' && this.#pings % PINGS_PER_PADDED_PING === 0
+    const ping = encodePeerPing(this.#header(), { isPadded })
+    this.#pings++
+    writer.writeAlone(this.#trackUnsent(ping), this.#keepalive.onPingQueued())
   }
 
   #fail(connection: Connection, problem: string): void {

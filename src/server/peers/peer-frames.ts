@@ -19,6 +19,8 @@ const MESSAGE = proto.MessageTags
 const APPEND = proto.AppendTags
 /** The approximate encoded size of an append or an entry, excluding payloads. */
 const OVERHEAD_BYTES = 28
+/** Fills an Ethernet packet. */
+const PADDING = new Uint8Array(1_500)
 
 type StoreMessage = Exclude<PeerMessage, RaftMessage>
 
@@ -57,8 +59,11 @@ export function encodePeerMessages(messages: readonly PeerMessage[], header: Fra
   return encodeFrames(messages, writeMessage, (writer) => writeHeader(writer, header))
 }
 
-export function encodePeerPing(header: FrameHeader): Buffer {
-  return encode((writer) => writeHeader(writer, header))
+export function encodePeerPing(header: FrameHeader, { isPadded = false } = {}): Buffer {
+  return encode((writer) => {
+    writeHeader(writer, header)
+    if (isPadded) writer.bytes(FRAME.padding, PADDING)
+  })
 }
 
 /**
