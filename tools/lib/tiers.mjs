@@ -83,10 +83,11 @@ export const LONGEST = [
   'test/app/http/help-desk.slow.test.ts',
 ]
 
-/** These load every core, and check what is still served. They run one by one, after all other files. */
+/** These need every core, and check what is served in time. They run one by one, after all other files. */
 export const ALONE = [
   'test/app/http/admission/deployed.full.test.ts',
   'test/deploy/launch-day.full.test.ts',
+  'test/deploy/machines.full.test.ts',
   'test/kubernetes/guide.full.test.ts',
 ]
 
