@@ -1,7 +1,7 @@
 /**
  * Keeps the hosts of an app on machines that can reach each other (decision 0206). Two hosts that reach the store but not
  * each other both consider every shard theirs. That is safe, but they keep taking the shards from each other, and calls
- * take seconds. Pure.
+ * take seconds.
  */
 import { isActive, type Plan } from '../deploy/rows.js'
 import { type RunnerViews, stopHosts } from './plan.js'
@@ -28,12 +28,27 @@ export function stopPartitionedHosts(plan: Plan, runners: RunnerViews): Plan {
   )
 }
 
-/** Hides the free memory of the runners that are partitioned from a host of the app, so that none is placed there. */
-export function withoutPartitionedMemory(plan: Plan, runners: RunnerViews): RunnerViews {
-  const used = runnersWithHosts(plan)
-  const isPartitioned = (name: string) =>
-    !used.includes(name) && used.some((other) => arePartitioned(runners, name, other))
-  return new Map([...runners].map(([name, view]) => [name, isPartitioned(name) ? { ...view, freeMb: 0 } : view]))
+/** Keeps an app's new hosts off the runners that are partitioned from its present ones. */
+export class PartitionTracker {
+  /** When each runner was last seen partitioned. */
+  #partitionedAt = new Map<string, number>()
+
+  /**
+   * Hides the free memory of partitioned runners. Such a runner then counts as having joined when its partition ended, so
+   * that `rebalance` gives it the hosts that have crowded on the others meanwhile.
+   */
+  usableRunners(plan: Plan, runners: RunnerViews, nowMs: number): RunnerViews {
+    const used = runnersWithHosts(plan)
+    const views = new Map(runners)
+    this.#partitionedAt = new Map([...this.#partitionedAt].filter(([name]) => runners.has(name)))
+    for (const [name, view] of runners) {
+      const isPartitioned = !used.includes(name) && used.some((other) => arePartitioned(runners, name, other))
+      if (isPartitioned) this.#partitionedAt.set(name, nowMs)
+      const joinedAt = Math.max(view.joinedAt, this.#partitionedAt.get(name) ?? 0)
+      views.set(name, { ...view, joinedAt, freeMb: isPartitioned ? 0 : view.freeMb })
+    }
+    return views
+  }
 }
 
 function runnersWithHosts({ hosts }: Plan): string[] {

@@ -81,6 +81,24 @@ describe('an awake app', () => {
       expect(hostCounts(platform)).toEqual([1, 1])
     }))
 
+  it.each([
+    [2, [1, 1]],
+    [3, [1, 2]],
+  ])('spreads its %i hosts again after a partition has gathered them on one machine', (minHosts, expected) =>
+    withTwoMachines(async (platform, machines) => {
+      await deploy(platform, { minHosts })
+      const heal = platform.network.cut(...machines, { includesNodes: false })
+      await platform.sleep(40_000)
+      expect(hostCounts(platform).sort()).toEqual([0, minHosts])
+      heal()
+      await platform.sleep(40_000)
+      expect(hostCounts(platform).sort()).toEqual(expected)
+      const { lastHostId } = platform.plans.get(APP)!
+      await platform.sleep(60_000)
+      expect(platform.plans.get(APP)).toMatchObject({ lastHostId })
+    }),
+  )
+
   it('keeps its last host when the machines of the two others lose power', () =>
     withTwoMachines(async (platform, dying) => {
       const survivor = await platform.addMachine()
