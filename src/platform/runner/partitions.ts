@@ -33,10 +33,7 @@ export class PartitionTracker {
   /** When each runner was last seen partitioned. */
   #partitionedAt = new Map<string, number>()
 
-  /**
-   * Hides the free memory of partitioned runners. Such a runner then counts as having joined when its partition ended, so
-   * that `rebalance` gives it the hosts that have crowded on the others meanwhile.
-   */
+  /** Hides the free memory of partitioned runners, and adds `partitionedAt` for `rebalance`. */
   usableRunners(plan: Plan, runners: RunnerViews, nowMs: number): RunnerViews {
     const used = runnersWithHosts(plan)
     const views = new Map(runners)
@@ -44,8 +41,8 @@ export class PartitionTracker {
     for (const [name, view] of runners) {
       const isPartitioned = !used.includes(name) && used.some((other) => arePartitioned(runners, name, other))
       if (isPartitioned) this.#partitionedAt.set(name, nowMs)
-      const joinedAt = Math.max(view.joinedAt, this.#partitionedAt.get(name) ?? 0)
-      views.set(name, { ...view, joinedAt, freeMb: isPartitioned ? 0 : view.freeMb })
+      const partitionedAt = this.#partitionedAt.get(name) ?? 0
+      views.set(name, { ...view, partitionedAt, freeMb: isPartitioned ? 0 : view.freeMb })
     }
     return views
   }

@@ -21,6 +21,8 @@ export interface RunnerView {
   /** It has missed a heartbeat. */
   readonly isLate: boolean
   readonly joinedAt: number
+  /** When it was last partitioned from the app's hosts, as far as `PartitionTracker` remembers. */
+  readonly partitionedAt?: number
   /** The runners to which it cannot connect. */
   readonly unreachable: readonly string[]
   /** Its reports about the app's hosts. */

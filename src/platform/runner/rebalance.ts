@@ -10,7 +10,7 @@ const SETTLE_MS = 15_000
 
 /**
  * Marks at most one host as moving, after which it is replaced like an outdated one. A host moves only to a runner that
- * joined after the host was created, so its replacement stays, and hosts never move back and forth.
+ * joined or came back from a partition after the host was created. So its replacement stays until that happens again.
  */
 export function rebalance(app: string, situation: Situation, runners: RunnerViews): Plan {
   const { plan, nowMs } = situation
@@ -19,10 +19,13 @@ export function rebalance(app: string, situation: Situation, runners: RunnerView
   const hostsOn = (name: string) => plan.hosts.filter(({ runner }) => runner === name).length
   const settledBeforeMs = nowMs - SETTLE_MS - (Math.abs(hash(app)) % SETTLE_MS)
   const hasBetterRunner = ({ runner, memoryMb, createdAt }: PlannedHost) =>
-    [...runners].some(([name, { freeMb, joinedAt, isDraining }]) => {
-      if (isDraining || freeMb < memoryMb || joinedAt <= createdAt || joinedAt > settledBeforeMs) return false
+    [...runners].some(([name, { freeMb, joinedAt, partitionedAt = 0, isDraining }]) => {
+      const arrivedAt = Math.max(joinedAt, partitionedAt)
+      if (isDraining || freeMb < memoryMb || arrivedAt <= createdAt || arrivedAt > settledBeforeMs) return false
       const surplus = hostsOn(runner) - hostsOn(name)
-      return surplus > 1 || (surplus === 1 && freeMb - runners.get(runner)!.freeMb >= 2 * memoryMb)
+      if (surplus > 1) return true
+      // A partition empties a runner, but that is no reason to move an app that it has spared to the bad link.
+      return surplus === 1 && joinedAt > createdAt && freeMb - runners.get(runner)!.freeMb >= 2 * memoryMb
     })
   const moved = plan.hosts.find(
     (host) => host.tasks === null && !hasLongTask(situation, host.id) && hasBetterRunner(host),

@@ -99,6 +99,25 @@ describe('an awake app', () => {
     }),
   )
 
+  it('keeps its only host where it is after a partition from an emptier machine', () =>
+    withTwoMachines(
+      async (platform, machines) => {
+        await deploy(platform, { maxHosts: 1, memoryMb: 500 }, 'large')
+        await deploy(platform, { maxHosts: 1, minHosts: 1 })
+        await deploy(platform, { maxHosts: 1, minHosts: 1 }, 'neighbour')
+        await setStopped(platform.context('large'), true)
+        await platform.sleep(10_000)
+        expect(hostCounts(platform).sort()).toEqual([0, 2])
+        const hosts = platform.counts.hosts
+        const heal = platform.network.cut(...machines, { includesNodes: false })
+        await platform.sleep(8_000)
+        heal()
+        await platform.sleep(40_000)
+        expect(platform.counts.hosts).toBe(hosts)
+      },
+      { memoryMb: 1_000 },
+    ))
+
   it('keeps its last host when the machines of the two others lose power', () =>
     withTwoMachines(async (platform, dying) => {
       const survivor = await platform.addMachine()
