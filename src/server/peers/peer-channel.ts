@@ -263,12 +263,19 @@ export class PeerChannel {
     const silentIntervals = this.#keepalive.endInterval()
     const isTransferring = this.#kind !== 'control' && !this.isDrained
     if (silentIntervals >= (isTransferring ? TRANSFER_SILENT_INTERVALS_MAX : SILENT_INTERVALS_MAX)) {
-      const waited = `within ${silentIntervals * PING_INTERVAL_MS} ms`
-      const what = this.#isUp ? `no ping was answered ${waited}` : `no answer to the connection attempt ${waited}`
-      return this.#fail(connection, `${this.#peer.peerAddress}: ${what}`)
+      const problem = this.#describeSilence(silentIntervals * PING_INTERVAL_MS)
+      return this.#fail(connection, `${this.#peer.peerAddress}: ${problem}`)
     }
     if (this.#isUp && this.#keepalive.shouldPing) this.#ping(connection)
     this.#schedulePing(connection)
+  }
+
+  #describeSilence(waitedMs: number): string {
+    if (!this.#isUp) return `no answer to the connection attempt within ${waitedMs} ms`
+    const problem = `no ping was answered within ${waitedMs} ms`
+    const hasLostFirstPaddedPing = this.#kind === 'control' && this.#pongs === 0
+    if (!hasLostFirstPaddedPing) return problem
+    return `${problem}, although the handshake was; if this repeats, check that the path carries large packets (MTU)`
   }
 
   #ping({ writer }: Connection): void {

@@ -110,7 +110,7 @@ describe('our codecs agree with protobufjs', () => {
       'holdfast.peer.v1.Peer',
       'Session',
       'request',
-      encodePeerPing({ wallMs: 123.9, batch: 2 ** 53 - 1 }),
+      encodePeerPing({ wallMs: 123.9, batch: 2 ** 53 - 1 }, { isPadded: true }),
     )
     expect(decodePeerFrame(peerPing, INCARNATION)).toEqual({ wallMs: 123, batch: 2 ** 53 - 1, messages: [] })
     fc.assert(

@@ -345,6 +345,20 @@ describe('peer transport', () => {
     await sockets.count(2)
   })
 
+  test('a path that drops large packets fails an idle session, and the warning names the MTU', async () => {
+    const node = await listen(2)
+    const clock = new ManualClock()
+    const { peers, lines } = dialler(identity(1, 9), { clock })
+    const { address, pump } = await tunnelTo(node.port, { mtu: 1_400 })
+    peers.setPeer({ ...identity(2, node.port).info, peerAddress: address })
+    while (!peers.isConnected(TWO)) await pump()
+    for (let interval = 0; interval < 20 && lines.items.length === 0; interval++) {
+      clock.fire()
+      await pump()
+    }
+    expect(lines.items[0]).toMatch(/\(control\).*no ping was answered.*MTU/)
+  })
+
   test('a node that was down is dialled as soon as it connects, and before that with one connection only', async () => {
     const gone = await listen(2)
     await gone.stop()
