@@ -33,7 +33,7 @@ export class PartitionTracker {
   /** When each runner was last seen partitioned. */
   #partitionedAt = new Map<string, number>()
 
-  /** Hides the free memory of partitioned runners, and adds `partitionedAt` for `rebalance`. */
+  /** Sets `freeMb` to 0 for partitioned runners, so that they get no new hosts, and fills in `partitionedAt`. */
   usableRunners(plan: Plan, runners: RunnerViews, nowMs: number): RunnerViews {
     const used = runnersWithHosts(plan)
     const views = new Map(runners)

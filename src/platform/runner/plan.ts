@@ -21,7 +21,7 @@ export interface RunnerView {
   /** It has missed a heartbeat. */
   readonly isLate: boolean
   readonly joinedAt: number
-  /** When it was last partitioned from the app's hosts, as far as `PartitionTracker` remembers. */
+  /** When this scaler last saw it partitioned from the app's hosts. Absent or 0 if it never has. */
   readonly partitionedAt?: number
   /** The runners to which it cannot connect. */
   readonly unreachable: readonly string[]

@@ -24,7 +24,8 @@ export function rebalance(app: string, situation: Situation, runners: RunnerView
       if (isDraining || freeMb < memoryMb || arrivedAt <= createdAt || arrivedAt > settledBeforeMs) return false
       const surplus = hostsOn(runner) - hostsOn(name)
       if (surplus > 1) return true
-      // A partition empties a runner, but that is no reason to move an app that it has spared to the bad link.
+      // Only a new runner attracts hosts by its free memory. One that was partitioned has much of it because it lost its
+      // hosts, and its link may fail again.
       return surplus === 1 && joinedAt > createdAt && freeMb - runners.get(runner)!.freeMb >= 2 * memoryMb
     })
   const moved = plan.hosts.find(
