@@ -17,7 +17,7 @@ it('a machine of the recommended size causes no warning', () => {
 it.each([
   [{ openFiles: 1_024 }, /open files is 1024, .* 256 client connections. Raise it/],
   [{ fileBytes: 64 * MiB }, /size is 64 MiB, .* Remove it/],
-  [{ memoryBytes: 512 * MiB }, /memory is 512 MiB, .* 768 MiB, .* Raise it/],
+  [{ memoryBytes: 768 * MiB }, /memory is 768 MiB, .* 1024 MiB, .* Raise it/],
   [{ freeInodes: 50 }, /50 free inodes, .* Delete files/],
 ])('a machine with %o causes a warning that says what to do', (limit, warning) => {
   expect(machineWarnings({ ...AMPLE, ...limit }, CACHE_BYTES)).toEqual([expect.stringMatching(warning)])

@@ -5,8 +5,8 @@ import { memoryLimitBytes } from '../../store/storage/memory.js'
 const MiB = 1024 * 1024
 /** With this many open files, no limit of `connectionLimitsFor` is lowered. */
 const OPEN_FILES_MIN = 16_384
-/** The memory that a busy node needs besides its caches. */
-const OVERHEAD_BYTES = 512 * MiB
+/** The memory that a busy node needs besides its caches. `npm run bench -- soak` measures it. */
+const OVERHEAD_BYTES = 768 * MiB
 const FREE_INODES_MIN = 1_000
 
 /** The limits of this process and its data directory. Each is infinite if there is none, or if it is unknown. */
