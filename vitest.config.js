@@ -22,7 +22,7 @@ const importSupport = (name) => import(pathToFileURL(join(root, 'dist/test/suppo
 const { WAIT } = await importSupport('wait.js')
 const { OmissionsReporter } = await importSupport('omissions-reporter.js')
 
-// Node 20 reads the certificates of this variable whenever it starts, which can triple its start-up time, and the tests
+// Node reads the certificates of this variable whenever it starts, which slows it down, and the tests
 // start many processes. Outside the full tier, only test/packages uses the network, and it restores the variable.
 const extraCerts = { NODE_EXTRA_CA_CERTS: '', TEST_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '' }
 

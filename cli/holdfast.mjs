@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 // The `holdfast` executable. It is checked in rather than built, because npx caches a package whose executable is
 // missing and would not find it after the first build.
+import './check-node.mjs'
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -1,5 +1,5 @@
 # From the root of the repository: docker build -f deploy/Dockerfile -t holdfast .
-ARG BASE=docker.io/library/node:24-bookworm-slim
+ARG BASE=docker.io/library/node:26-bookworm-slim
 
 FROM ${BASE} AS build
 WORKDIR /build

@@ -1,5 +1,6 @@
 // The single entry point of this checkout, for people and CI: updates the packages and the build, then runs a task.
 // Needs only Node and npm, so nothing here may import a package.
+import '../cli/check-node.mjs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from './lib/build.mjs'

@@ -18,21 +18,19 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # Of all checks, only the README's two commands also run on Node 20: `npm test` here, and both in .ci/run.
   test:
-    name: npm test (Node ${{ matrix.node }}, ${{ matrix.os }})
+    name: npm test (${{ matrix.os }})
     strategy:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, macos-latest]
-        node: [20, 24]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: ${{ matrix.node }}
+          node-version-file: .node-version
           cache: npm
       - run: npm test
 
@@ -63,8 +61,6 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version-file: .node-version
-      # The script gets Node 20 from conda-forge.
-      - uses: mamba-org/setup-micromamba@v2
       # Fault injection needs root, for loop devices, cgroups and network namespaces.
       - run: sudo env "PATH=$PATH" .ci/run
 

@@ -74,7 +74,7 @@ document.addEventListener('click', (event) => {
 })
 
 await updateCharts()
-for (let tookMs = 0; document.getElementById('live'); ) {
+for (let tookMs = 0; document.getElementById('live');) {
   await new Promise((resolve) => setTimeout(resolve, Math.max(INTERVAL_MS, IDLE_RATIO * tookMs)))
   const startMs = performance.now()
   if (!isPaused && !document.hidden) await refresh().then(() => showProblem(null), showProblem)

@@ -110,7 +110,7 @@ async function appendToList(db: Holdfast, progress: Progress): Promise<number> {
   await db.put('list', [])
   let appends = 0
   const writer = async (name: string): Promise<void> => {
-    for (let n = 0; !progress.done; ) {
+    for (let n = 0; !progress.done;) {
       const entry = (await db.getEntry('list'))!
       try {
         await db.put('list', [...(entry.value as string[]), `${name}${n}`], { ifVersion: entry.version })

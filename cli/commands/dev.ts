@@ -3,7 +3,6 @@ import { basename } from 'node:path'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { pluralize } from '../../src/common/base/placement.js'
-import { compileEarly } from '../../src/common/process/compile-early.js'
 import { expectAppFile } from '../../src/platform/deploy/bundle.js'
 import { localCommand } from '../command.js'
 import type { Context } from '../context.js'
@@ -234,7 +233,6 @@ async function serve(
     const input = context.terminal.inputIsTty ? process.stdin : null
     const apps = await startDevApps({ db, secretsKeyFile, httpPort: portAt(APP_PORT_OFFSET), input, log }, options)
     closers.unshift(apps.close)
-    compileEarly()
     await context.terminal.write(
       greeting(status, state, { command: commandName(context), consoleUrl: consoleServer.url }),
     )

@@ -5,7 +5,6 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { parseProxies } from '../../src/app/http/admission/client-address.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Logger } from '../../src/common/base/ports.js'
-import { compileEarly } from '../../src/common/process/compile-early.js'
 import { formatPortRange, type PortRange } from '../../src/common/process/port-range.js'
 import { SecretsKey } from '../../src/platform/deploy/secrets.js'
 import {
@@ -98,7 +97,6 @@ async function runRunner(context: Context, flags: RunnerFlags, stop: AbortSignal
   const options = { apps: null, http: new Map(), memoryMb, insecure: false, ...flags, logger }
   await withCluster(context, flags, async (db) => {
     const { name, urls, metricsUrl, close } = await startRunnerService(db, options)
-    compileEarly()
     logger.log('info', 'ready', {
       name,
       memoryMb,

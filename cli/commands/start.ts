@@ -4,7 +4,6 @@ import { type Command, Option } from 'commander'
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
 import type { LogLevel } from '../../src/common/base/ports.js'
-import { compileEarly } from '../../src/common/process/compile-early.js'
 import { keepHeapHeadroom } from '../../src/common/process/heap-headroom.js'
 import { killProcess } from '../../src/common/process/kill-process.js'
 import type { RunningNode } from '../../src/server/index.js'
@@ -220,7 +219,6 @@ async function runNode(settings: NodeSettings, ignoredVariables: readonly string
   const stopRequested = waitForStop(logger)
   try {
     const node = await openNode(settings, logger)
-    compileEarly()
     keepHeapHeadroom()
     const { clientAddress, peerAddress, httpAddress } = node
     // The node may still have to catch up, so only /readyz can say that it is ready.
@@ -342,7 +340,7 @@ async function stop(node: RunningNode, logger: ProcessLogger): Promise<void> {
   if (code === 0) {
     logger.log('info', 'stopped')
     // An open IPC channel would keep the process alive.
-    if (process.connected) process.disconnect()
+    if (process.connected) process.disconnect?.()
     return
   }
   logger.log('warn', 'the node did not stop in time: ending the process', { afterMs: STOP_MS_MAX })

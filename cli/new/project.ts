@@ -58,16 +58,15 @@ function writeFiles(path: string, template: Template, packages: HoldfastPackages
     cpSync(join(example, name), join(path, name), { recursive: true })
 
   const read = (name: string) => readFileSync(join(example, name), 'utf8')
-  const { dependencies, devDependencies, overrides } = JSON.parse(read('package.json'))
+  const { dependencies, devDependencies } = JSON.parse(read('package.json'))
   const manifest = {
     name: basename(path),
     private: true,
     type: 'module',
-    engines: { node: `>=${template.node ?? '20.19'}` },
+    engines: { node: '>=26' },
     scripts: { ...template.scripts, test: 'vitest run', typecheck: 'tsc' },
     dependencies: { ...dependencies, holdfast: packages.sdk },
     devDependencies: { ...DEV_DEPENDENCIES, ...devDependencies, 'holdfast-server': packages.server },
-    overrides,
   }
   writeFileSync(join(path, 'package.json'), formatJson(manifest))
   if (!existsSync(join(path, 'tsconfig.json'))) writeFileSync(join(path, 'tsconfig.json'), formatJson(TSCONFIG))

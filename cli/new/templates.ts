@@ -14,8 +14,6 @@ export interface Template {
   readonly generated: readonly string[]
   /** What a deploy needs although it is generated, for .holdfastignore. */
   readonly deployed?: readonly string[]
-  /** The major version of Node that its packages need, if that is later than Holdfast's. */
-  readonly node?: number
 }
 
 const DEFAULTS = { entry: 'app.ts', port: 7800, scripts: { start: 'holdfast dev app.ts' }, generated: [] }
@@ -46,7 +44,6 @@ export const TEMPLATES = {
     },
     generated: ['public/build/'],
     deployed: ['public/build/'],
-    node: 22,
   },
   arena: {
     ...DEFAULTS,
@@ -86,13 +83,13 @@ export const TEMPLATES = {
 export type TemplateName = keyof typeof TEMPLATES
 
 /** The tools of every project. The examples get them from the checkout. */
-export const DEV_DEPENDENCIES = { '@types/node': '^20.19.43', tsx: '^4.20.0', typescript: '~6.0', vitest: '~4.1' }
+export const DEV_DEPENDENCIES = { '@types/node': '^26.6.13', tsx: '^4.23.18', typescript: '~7.1', vitest: '~5.1.2' }
 
 /** For a template that has no tsconfig.json. */
 export const TSCONFIG = {
   compilerOptions: {
-    target: 'es2023',
-    lib: ['es2023', 'es2024.string'],
+    target: 'es2025',
+    lib: ['es2025'],
     module: 'nodenext',
     types: ['node'],
     strict: true,

@@ -121,7 +121,7 @@ export class LocalReplicaReader {
   ): AsyncGenerator<{ key: string; value: unknown }> {
     const span = { ...(end === undefined ? {} : { end }), limit: PAGE_ROWS, bytes_max: PAGE_BYTES }
     let from = start
-    for (let snapshotVersion: number | null = null; ; ) {
+    for (let snapshotVersion: number | null = null; ;) {
       const scan = {
         ...span,
         start: from,

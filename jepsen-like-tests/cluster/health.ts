@@ -23,7 +23,7 @@ export async function waitUntilHealthy(
 ): Promise<void> {
   const targetIndexes = new Map<number, number>()
   let lastProblem = ''
-  for (let lastProgressAt = performance.now(); performance.now() - lastProgressAt < timeoutMs; ) {
+  for (let lastProgressAt = performance.now(); performance.now() - lastProgressAt < timeoutMs;) {
     supervise()
     const dead = cluster.nodes.findIndex((node) => node.exitStatus !== null)
     if (dead !== -1) throw new Error(`node ${dead + 1} of the cluster exited`)

@@ -14,7 +14,7 @@ export async function fillDisk(mountPoint: string): Promise<() => Promise<void>>
   let offset = 0
   try {
     // Allocate in several steps, because the file system needs some of the free space for its metadata.
-    for (let bytes = await freeBytes(mountPoint); bytes >= BLOCK_BYTES; ) {
+    for (let bytes = await freeBytes(mountPoint); bytes >= BLOCK_BYTES;) {
       try {
         await run('fallocate', ['--offset', String(offset), '--length', String(bytes), filler])
         offset += bytes

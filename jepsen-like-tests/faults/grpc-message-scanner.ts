@@ -29,7 +29,7 @@ export class GrpcMessageScanner {
    * numbered from 1.
    */
   read(bytes: Buffer, onMessage: (message: { stream: number; number: number }) => boolean): number | null {
-    for (let offset = 0; offset < bytes.length; ) {
+    for (let offset = 0; offset < bytes.length;) {
       if (this.#payloadLeft === 0) {
         const taken = Math.min(FRAME_HEADER_BYTES - this.#header.length, bytes.length - offset)
         this.#header = Buffer.concat([this.#header, bytes.subarray(offset, offset + taken)])
@@ -65,7 +65,7 @@ export class GrpcMessageScanner {
       state = { prefix: Buffer.alloc(0), remaining: 0, messages: 0 }
       this.#streams.set(stream, state)
     }
-    for (let offset = 0; offset < part.length; ) {
+    for (let offset = 0; offset < part.length;) {
       if (state.remaining > 0) {
         const taken = Math.min(state.remaining, part.length - offset)
         state.remaining -= taken

@@ -112,10 +112,7 @@ export class NemesisScheduler {
 
   async #waitForProgress(): Promise<void> {
     const target = this.#successfulCalls() + PROGRESS_WAIT.calls
-    for (
-      let waitedMs = 0;
-      !this.#isStopped && this.#successfulCalls() < target && waitedMs < PROGRESS_WAIT.withinMs;
-    ) {
+    for (let waitedMs = 0; !this.#isStopped && this.#successfulCalls() < target && waitedMs < PROGRESS_WAIT.withinMs;) {
       await this.#wait(PROGRESS_WAIT.pollIntervalMs)
       waitedMs += PROGRESS_WAIT.pollIntervalMs
     }

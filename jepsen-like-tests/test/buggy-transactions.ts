@@ -10,13 +10,7 @@ import type { BatchOperation, Holdfast } from '../../src/client/index.js'
  * - one range: the ranges were never split.
  */
 export type TransactionBug =
-  | 'none'
-  | 'torn commits'
-  | 'lost updates'
-  | 'write skew'
-  | 'read skew'
-  | 'stale gets'
-  | 'one range'
+  'none' | 'torn commits' | 'lost updates' | 'write skew' | 'read skew' | 'stale gets' | 'one range'
 
 /** A deleted key has the value undefined. */
 type State = ReadonlyMap<string, unknown>

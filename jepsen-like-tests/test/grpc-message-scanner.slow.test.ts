@@ -37,7 +37,7 @@ describe('gRPC messages in the bytes of an HTTP/2 connection', () => {
     for (let run = 0; run < 500; run++) {
       const messages = new GrpcMessageScanner()
       const found: string[] = []
-      for (let index = 0; index < wire.length; ) {
+      for (let index = 0; index < wire.length;) {
         const end = index + 1 + Math.floor(random() * random() * 200)
         messages.read(wire.subarray(index, end), ({ stream, number }) => {
           found.push(`${stream}.${number}`)

@@ -17,7 +17,7 @@ export interface ClientOptions {
    */
   readonly timeout?: Duration | undefined
   /**
-   * The WebSocket class. Before Node 22, pass that of the package `ws`.
+   * The WebSocket class, for a runtime that has none, or for a test that replaces it.
    * @defaultValue the global one
    */
   readonly WebSocket?: (new (url: string, protocols: string[]) => object) | undefined
@@ -108,8 +108,7 @@ type MergedPart<Items, Part extends string> = (
 
 /** The name of a view, or an array of its name and its arguments. */
 export type ViewSelector<Views, Name extends keyof Views> =
-  | readonly [Name, ...Arguments<Views[Name]>]
-  | (Name & ([] extends Arguments<Views[Name]> ? unknown : never))
+  readonly [Name, ...Arguments<Views[Name]>] | (Name & ([] extends Arguments<Views[Name]> ? unknown : never))
 
 /** The value of a view. It is frozen, because later values share its unchanged parts. Sort it with `toSorted`. */
 export type ViewValue<Views, Name extends keyof Views> = Immutable<Result<Views[Name]>>

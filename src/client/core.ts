@@ -131,7 +131,7 @@ export class ClientCore {
   /** Like `divide`, but looks up the missing routes first, and returns the pieces in key order. */
   async rangesOf(span: Span, call: CoreCallOptions): Promise<Span[]> {
     const { routes } = this.#dispatcher
-    for (let from = routes.firstUnknown(span); from !== null; ) {
+    for (let from = routes.firstUnknown(span); from !== null;) {
       await this.#call({ kind: 'routes', rotation: 0, from, limit: this.limits.routesMax }, call, routesOf, 'routes')
       const next = routes.firstUnknown(span)
       // The node may lag. A request for such a key finds its range by itself.

@@ -438,7 +438,7 @@ class SimulatedClusterImpl implements SimulatedCluster {
     result.then(settle, settle)
     const startMs = cluster.nowMs
     const untilMs = () => startMs + timeoutMs + this.#extensionMs
-    for (let atMs = startMs; !isSettled && atMs < untilMs(); ) {
+    for (let atMs = startMs; !isSettled && atMs < untilMs();) {
       atMs = Math.min(atMs + CHECK_EVERY_MS, untilMs())
       await this.#runWhile(() => !isSettled, atMs)
       cluster.checkNow()

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { connect } from '../../src/browser/index.js'
 import { fromJson, toJson } from '../../src/browser/values.js'
@@ -16,8 +16,8 @@ const { value } = fc.letrec((tie) => ({
   ),
 }))
 
-it("the browser's notation of values is the server's", () => {
-  fc.assert(
+it("the browser's notation of values is the server's", async () => {
+  await fc.assert(
     fc.property(value, (original) => {
       const text = JSON.stringify(valueToJson(original))
       expect(JSON.stringify(toJson(original))).toBe(text)

@@ -52,7 +52,7 @@ function statusOf(up: number): Promise<ClusterStatus> {
 }
 
 /** One cluster for all tests: each one continues where the previous one ended. */
-describe.sequential('holdfast dev', () => {
+describe('holdfast dev', () => {
   it('starts three processes, waits until they have caught up, and lists them', async () => {
     const { out } = await startDev('--port', '0')
     const { nodes, ranges } = await statusOf(3)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type Line, readLines } from '../../cli/input/lines.js'
 import { times } from '../support/property.js'
@@ -17,7 +17,7 @@ describe('readLines', () => {
   it('finds the same lines however the stream is split', async () => {
     const texts = fc.array(fc.constantFrom('', 'a', '{"key":"ü€😀"}', 'b\r'), { maxLength: 8 })
     await fc.assert(
-      fc.asyncProperty(texts, fc.integer({ min: 1, max: 9 }), fc.boolean(), async (parts, size, ended) => {
+      fc.property(texts, fc.integer({ min: 1, max: 9 }), fc.boolean(), async (parts, size, ended) => {
         const text = parts.join('\n') + (ended ? '\n' : '')
         const expected = text
           .split('\n')

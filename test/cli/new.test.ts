@@ -1,7 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { nodeNote } from '../../cli/commands/new.js'
 import { isFromRegistry } from '../../cli/new/packages.js'
 import { createProject } from '../../cli/new/project.js'
 import { DEV_DEPENDENCIES, TEMPLATES } from '../../cli/new/templates.js'
@@ -35,10 +34,12 @@ describe.each(Object.entries(TEMPLATES))('a project from the template %s', (name
     expect([...imported].sort()).toEqual(Object.keys(used).sort())
 
     const { tsx: _tsx, ...tools } = DEV_DEPENDENCIES
-    // Next.js and Better Auth are too large for the checkout, and the current AI SDK does not run on Node 20.
-    const { next: _next, 'better-auth': _auth, ai: _ai, ...installed } = dependencies
+    // Next.js and Better Auth are too large for the checkout.
+    const { next: _next, 'better-auth': _auth, ...installed } = dependencies
     const checkout = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).devDependencies
-    expect({ ...checkout, holdfast: '1.2.3' }).toMatchObject({ ...installed, ...tools })
+    // The checkout compiles with this TypeScript, and has the earlier one only for its API.
+    const typescript = checkout['typescript-native'].replace('npm:typescript@', '')
+    expect({ ...checkout, typescript, holdfast: '1.2.3' }).toMatchObject({ ...installed, ...tools })
   })
 
   it('has a test, and keeps its data out of Git', () => {
@@ -117,24 +118,6 @@ describe('holdfast new', () => {
     }
     await expect(createProject(folder, TEMPLATES.minimal, failing)).rejects.toThrow('disk full')
     expect(readdirSync(parent.path, { recursive: true })).toEqual(left)
-  })
-})
-
-describe('a template that needs a later Node than Holdfast', () => {
-  it('says so in the list of templates', async () => {
-    expect((await runNew('--help')).out).toMatch(/^ +chat .*\(needs Node 22\)$/m)
-  })
-
-  it('says so in its package.json', async () => {
-    await createProject(folder, TEMPLATES.chat, published)
-    expect(JSON.parse(read('package.json')).engines).toEqual({ node: '>=22' })
-  })
-
-  it.each([
-    ['20.19.0', /needs Node 22 or later.* You have Node 20\.19\.0, so upgrade/],
-    ['22.0.0', /needs Node 22 or later, also on the runners to which you deploy it\.$/],
-  ])('says so after its creation on Node %s', (running, note) => {
-    expect(nodeNote(TEMPLATES.chat, running)).toMatch(note)
   })
 })
 

@@ -96,7 +96,7 @@ async function underLoad(action: () => Promise<void>): Promise<void> {
 }
 
 /** Each test continues where the previous one ended. */
-describe.sequential('an app on two runners', () => {
+describe('an app on two runners', () => {
   it('finishes a streamed response after a deploy has returned, and then runs onStop', async () => {
     expect(await deploy(source('v1'))).toMatchObject({ exit: 0 })
     const stream = await fetch(`${url}/stream`)

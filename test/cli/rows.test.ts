@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { formatRow, parseRow, type StoredRow } from '../../cli/data/rows.js'
 import { LINE_BYTES_MAX } from '../../cli/input/lines.js'
@@ -64,9 +64,9 @@ const value: fc.Arbitrary<Pick<StoredRow, 'codec' | 'value'>> = fc.oneof(
 const read = (text: string, codec: Codec = 'msgpack') => parseRow({ text, number: 1 }, codec)
 
 describe('a row of an export', () => {
-  it('is read as the same key and the same bytes, whichever client has written them', () => {
+  it('is read as the same key and the same bytes, whichever client has written them', async () => {
     let readable = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(rawKey, tupleKey, numbersKey), value, (stored, { codec, value }) => {
         const line = formatRow({ key: decodeKey(stored), value, codec })
         expect(line).not.toContain('\n')
@@ -126,9 +126,9 @@ describe('numbers in JSON', () => {
     expect(() => parseJson(text)).toThrow(/would be rounded to/)
   })
 
-  it('every double can be read from its text', () => {
+  it('every double can be read from its text', async () => {
     const double = fc.double({ noNaN: true, noDefaultInfinity: true })
-    fc.assert(
+    await fc.assert(
       fc.property(double, fc.integer({ min: 17, max: 60 }), (number, digits) => {
         for (const text of [String(number), number.toExponential(), number.toPrecision(digits)]) {
           const read = parseJson(text)

@@ -114,7 +114,7 @@ async function underLoad(action: () => Promise<void>): Promise<void> {
 }
 
 /** Each test continues where the previous one ended. */
-describe.sequential('a runner and a project in an empty folder', () => {
+describe('a runner and a project in an empty folder', () => {
   it('says how to start a runner if there is none', async () => {
     expect(await deploy(shopSource('v0'))).toMatchObject({ exit: 3, err: expect.stringContaining('`holdfast runner`') })
   })

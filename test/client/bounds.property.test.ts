@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { Admission, type AdmissionItem } from '../../src/client/calls/admission.js'
 import { SequenceAllocator } from '../../src/client/calls/sequences.js'
@@ -95,7 +95,7 @@ class Cancels implements Command {
   toString = () => `give up(${this.#place})`
 }
 
-it('calls in flight and waiting calls are limited, and served in order', () => {
+it('calls in flight and waiting calls are limited, and served in order', async () => {
   const commands = fc.commands(
     [
       fc.integer({ min: 1, max: 120 }).map((bytes) => new Enters(bytes)),
@@ -105,7 +105,7 @@ it('calls in flight and waiting calls are limited, and served in order', () => {
     ],
     { maxCommands: 60, size: 'max' },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(commands, (list) => {
       fc.modelRun(() => {
         const started: TestCall[] = []
@@ -117,8 +117,8 @@ it('calls in flight and waiting calls are limited, and served in order', () => {
   )
 })
 
-it('the lowest open sequence is reported, or the next one if none is open', () => {
-  fc.assert(
+it('the lowest open sequence is reported, or the next one if none is open', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.nat(20)), { maxLength: 80 }), (steps) => {
       const sequences = new SequenceAllocator()
       const open: number[] = []

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { Admission } from '../../src/client/calls/admission.js'
 import { SequenceAllocator } from '../../src/client/calls/sequences.js'
@@ -8,8 +8,8 @@ import { times } from '../support/property.js'
 import { FakeCluster, flushMicrotasks, type Outcome, raw } from './fake-cluster.js'
 
 describe('sequences', () => {
-  it('lowest is the smallest open sequence, or the next sequence if none is open', () => {
-    fc.assert(
+  it('lowest is the smallest open sequence, or the next sequence if none is open', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 30 }), { maxLength: 200 }), (steps) => {
         const sequences = new SequenceAllocator()
         const open: number[] = []
@@ -56,8 +56,8 @@ describe('admission control', () => {
     expect(started).toEqual([large, huge, small])
   })
 
-  it('never exceeds the limits for calls and bytes', () => {
-    fc.assert(
+  it('never exceeds the limits for calls and bytes', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 120 }), { maxLength: 100 }), (steps) => {
         const running: TestCall[] = []
         const admission = new Admission<TestCall>(bounds, (call) => running.push(call))

@@ -1,11 +1,11 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { valueFromJson, valueToJson } from '../../src/client/data/value-json.js'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
 import { isSafeMsgpack } from '../../src/common/base/msgpack.js'
 
 describe('maps and sets', () => {
-  it('survive MessagePack and the JSON notation', () => {
+  it('survive MessagePack and the JSON notation', async () => {
     const key = fc.constantFrom<unknown>('__proto__', '1', 1, 1n, null, undefined, Number.NaN, 0xd448)
     const { value } = fc.letrec<{ value: unknown }>((tie) => ({
       value: fc.oneof(
@@ -23,7 +23,7 @@ describe('maps and sets', () => {
       expect(decodeValue(bytes, 'msgpack')).toStrictEqual(values)
       expect(valueFromJson(JSON.parse(JSON.stringify(valueToJson(values))))).toStrictEqual(values)
     }
-    fc.assert(fc.property(fc.array(value), roundTrips), { numRuns: 200, seed: 1 })
+    await fc.assert(fc.property(fc.array(value), roundTrips), { numRuns: 200, seed: 1 })
   })
 
   it('are stored as arrays with a tag, which is invalid anywhere else', () => {

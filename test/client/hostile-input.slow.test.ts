@@ -1,7 +1,7 @@
 // Any bytes cost a decoder of rows or frames only time and memory in proportion to their length (decision 0232).
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
@@ -73,7 +73,7 @@ describe.each(['value', 'frame'] as const)('the decoder of a %s', (decoder) => {
   })
 
   it('refuses a mutated input, or returns a value of about its size', async () => {
-    const inputs = fc.sample(mutated, times(3_000, 1, 30_000))
+    const inputs = await fc.sample(mutated, times(3_000, 1, 30_000))
     const results = await decodeWithinLimits({ decoder, inputs })
     const inflated = inputs.filter(({ length }, at) => {
       const result = results[at]!
@@ -110,7 +110,7 @@ it.each<[DecodingJob['decoder'], fc.Arbitrary<Uint8Array>]>([
   ['release', fc.constant(bytesOf(JSON.stringify(FILES)))],
   ['login', fc.constantFrom('Basic YW5uOnNlY3JldA==', 'Bearer a.b').map(bytesOf)],
 ])('the decoder of a %s keeps its limits on extreme and mutated inputs', async (decoder, valid) => {
-  const inputs = [...EXTREMES, ...fc.sample(mutationsOf(valid), times(1_000, 1, 30_000))]
+  const inputs = [...EXTREMES, ...(await fc.sample(mutationsOf(valid), times(1_000, 1, 30_000)))]
   const results = await decodeWithinLimits({ decoder, inputs })
   expect(results.filter((result) => result !== 'refused').length).toBeGreaterThan(inputs.length / 100)
 })

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { boundToJson, keyFromJson, keyToJson, storedKeyToJson } from '../../src/client/data/key-json.js'
 import { decodeKey, encodeKey, type KeyInput } from '../../src/client/data/keys.js'
@@ -28,8 +28,8 @@ const tuple = fc.array(element, { minLength: 1, maxLength: 5 }) as fc.Arbitrary<
 const fullKey = fc.oneof(text, bytes, tuple).filter((input) => input.length > 0)
 
 describe('keys', () => {
-  it('are returned as they were given; bytes that are UTF-8 are returned as a string', () => {
-    fc.assert(
+  it('are returned as they were given; bytes that are UTF-8 are returned as a string', async () => {
+    await fc.assert(
       fc.property(fullKey, (input) => {
         const decoded = decodeKey(encodeKey(input))
         if (input instanceof Uint8Array && typeof decoded === 'string')
@@ -45,8 +45,8 @@ describe('keys', () => {
     expect(encodeKey('a')).not.toBe(encodeKey(['a']))
   })
 
-  it('can be converted to JSON and back', () => {
-    fc.assert(
+  it('can be converted to JSON and back', async () => {
+    await fc.assert(
       fc.property(fullKey, (input) => {
         const stored = encodeKey(input)
         const json = JSON.parse(JSON.stringify(keyToJson(decodeKey(stored))))
@@ -164,8 +164,8 @@ const packable = fc.letrec((tie) => ({
 const unsigned = (value: unknown): unknown => JSON.stringify(valueToJson(value)).replaceAll('{"$number":"-0"}', '0')
 
 describe('values', () => {
-  it('msgpack restores the value', () => {
-    fc.assert(
+  it('msgpack restores the value', async () => {
+    await fc.assert(
       fc.property(packable, (value) => {
         expect(unsigned(decodeValue(encodeValue(value, 'msgpack'), 'msgpack'))).toBe(unsigned(value))
       }),
@@ -173,8 +173,8 @@ describe('values', () => {
     )
   })
 
-  it('JSON forms restore the value, whatever the names of its properties', () => {
-    fc.assert(
+  it('JSON forms restore the value, whatever the names of its properties', async () => {
+    await fc.assert(
       fc.property(packable, (value) => {
         expect(valueFromJson(JSON.parse(JSON.stringify(valueToJson(value))))).toEqual(value)
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { ClientCore } from '../../src/client/core.js'
 import type { ScannedPage } from '../../src/client/scans/span-scanner.js'
@@ -106,7 +106,7 @@ describe('get over several ranges', () => {
 
   it('values are in the requested order, however keys and ranges are arranged', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.constantFrom(...letters), { maxLength: 4 }),
         fc.array(fc.constantFrom(...letters), { minLength: 1, maxLength: 12 }),
         fc.subarray(letters),
@@ -149,7 +149,7 @@ describe('get over several ranges', () => {
 describe('a scan over several ranges', () => {
   it('returns every key once and in order, forward and reversed, with outdated routes and small pages', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.record({
           splitKeys: fc.array(fc.constantFrom(...letters), { maxLength: 5 }),
           present: fc.subarray(letters),

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import type { BatchOperation, Holdfast, PutOptions } from '../../src/client/types.js'
@@ -81,7 +81,7 @@ it('a batch accepts no condition that it would ignore', async () => {
 
 it('the version from a read, or null if the key was absent, is a valid condition', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.boolean(), fc.boolean(), fc.constantFrom(0, null), async (wasThere, isThere, nothing) => {
+    fc.property(fc.boolean(), fc.boolean(), fc.constantFrom(0, null), async (wasThere, isThere, nothing) => {
       const { cluster, db } = clientOf()
       if (wasThere) await cluster.run(db.put('a', 'before'))
       const entry = await cluster.run(db.getEntry('a'))

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { type CachedRoute, RouteCache } from '../../src/client/routing/route-cache.js'
 import type { Key } from '../../src/common/base/ids.js'
@@ -161,8 +161,8 @@ const commands = fc.commands(
   { maxCommands: 30, size: 'max' },
 )
 
-it('routes added in any order never overlap, never become older, and are right after the current ones were added', () => {
-  fc.assert(
+it('routes added in any order never overlap, never become older, and are right after the current ones were added', async () => {
+  await fc.assert(
     fc.property(commands, (list) => {
       fc.modelRun(() => {
         const first = route({ range: 2 }, 1)

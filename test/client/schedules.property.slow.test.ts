@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { HoldfastError } from '../../src/common/base/errors.js'
 import type { Operation } from '../../src/testing/simulator/workload/operation.js'
@@ -52,7 +52,7 @@ function scheduled(s: fc.Scheduler): ModelCluster {
 
 it('calls of one client take effect in order, however they are executed and answered while ranges split and leaders change', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.scheduler(), fc.array(step, { minLength: 1, maxLength: 8 }), async (s, steps) => {
+    fc.property(fc.scheduler(), fc.array(step, { minLength: 1, maxLength: 8 }), async (s, steps) => {
       const cluster = scheduled(s)
       const history: Operation[] = []
       let moment = 0
@@ -133,7 +133,7 @@ async function finish(s: fc.Scheduler, cluster: ModelCluster, promise: Promise<u
     isDone = true
   })
   done.catch(() => {})
-  for (let idleRounds = 0; !isDone; ) {
+  for (let idleRounds = 0; !isDone;) {
     await flushMicrotasks()
     if (s.count() > 0) await s.waitOne()
     else if (!isDone) {

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer'
 import vm from 'node:vm'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
@@ -146,8 +146,8 @@ function store(value: unknown, codec: (typeof codecs)[number]): 'back' | 'reject
 }
 
 describe('any value', () => {
-  it('is restored or rejected with an error, whatever its type and realm', () => {
-    fc.assert(
+  it('is restored or rejected with an error, whatever its type and realm', async () => {
+    await fc.assert(
       fc.property(anyValue, fc.constantFrom(...codecs), (value, codec) => void store(value, codec)),
       times(3_000, 50_000),
     )

@@ -129,7 +129,7 @@ describe('the pinned version', () => {
     expect(read(path)).toContain(`library/node:${major}-`)
   })
 
-  it('is used by every job on GitHub, except the one that runs npm test', () => {
+  it('is used by every job on GitHub', () => {
     type Job = { steps?: { uses?: string; with?: Record<string, unknown> }[] }
     const isUnpinned = ({ steps = [] }: Job) =>
       steps.some((step) => step.uses?.includes('setup-node') && step.with?.['node-version-file'] !== '.node-version')
@@ -137,6 +137,6 @@ describe('the pinned version', () => {
       const jobs = Object.entries<Job>(parse(read(`.github/workflows/${file}`)).jobs)
       return jobs.filter(([, job]) => isUnpinned(job)).map(([name]) => `${file} ${name}`)
     })
-    expect(unpinned).toEqual(['ci.yml test'])
+    expect(unpinned).toEqual([])
   })
 })

@@ -36,7 +36,7 @@ function noteSource(state: string): string {
     export const Note = entity('note', model, { commands: { read: (ctx) => ctx.state } })`
 }
 
-describe.sequential('holdfast dev with a file', () => {
+describe('holdfast dev with a file', () => {
   it("deploys the tutorial's app, and prints its logs", async () => {
     project.write('maths/app.ts', SOURCE)
     project.write('maths/.env', 'VERB=found')

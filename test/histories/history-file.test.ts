@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../src/testing/simulator/workload/operation.js'
 import { corpus } from './corpus.js'
@@ -28,8 +28,8 @@ describe('a history file', () => {
     expect(history.map((operation) => `${formatOperation(operation)}\n`).join('')).toBe(text)
   })
 
-  it('returns every written operation', () => {
-    fc.assert(
+  it('returns every written operation', async () => {
+    await fc.assert(
       fc.property(fc.array(arbitraryOperation()), (operations) => {
         expect(parseHistory(operations.map(formatOperation).join('\n'))).toEqual(operations)
       }),

@@ -123,7 +123,7 @@ class HistoryCondenser {
     const members: Operation[] = []
     let begin = Number.POSITIVE_INFINITY
     let end = Number.NEGATIVE_INFINITY
-    for (let writer: Write | undefined = head; writer !== undefined; ) {
+    for (let writer: Write | undefined = head; writer !== undefined;) {
       const { writers, readers, successors, isDenied } = this.#clusterOf(writer.value)
       if (writers.length > 1 || isDenied) return
       members.push(writer, ...readers)

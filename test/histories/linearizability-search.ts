@@ -158,7 +158,7 @@ export class JitSearch {
     }
     // If 2 is observed at some event, a cas(1, 2) of unknown outcome may have written it just before. So writes of 1
     // stay relevant until that event too. Repeat to follow chains of such operations.
-    for (let changed = true; changed; ) {
+    for (let changed = true; changed;) {
       changed = false
       for (const { group, mustReturn } of this.#steps) {
         if (mustReturn || group.from < 0) continue

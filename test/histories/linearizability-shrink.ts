@@ -8,7 +8,7 @@ export function shrinkCounterexample(history: KeyHistory, maxSteps: number): rea
   let checksLeft = CHECKS_MAX
   const isIllegal = (candidate: KeyHistory) => checksLeft-- > 0 && checkKey(candidate, maxSteps) === 'illegal'
   let candidate = weaken(shortestIllegalPrefix(history, isIllegal), isIllegal)
-  for (let size = candidate.length >> 1; size >= 1; ) {
+  for (let size = candidate.length >> 1; size >= 1;) {
     const before = candidate.length
     candidate = dropChunks(candidate, size, isIllegal)
     // Repeat size 1 until nothing changes, because removing one operation, such as a read, can make another removable.

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../src/testing/simulator/workload/operation.js'
 import { isExplainable } from './brute-force.js'
@@ -18,10 +18,10 @@ describe('histories that are known to be legal or illegal', () => {
 })
 
 describe('compared to a search over all orders', () => {
-  it('agrees on arbitrary small histories', () => {
+  it('agrees on arbitrary small histories', async () => {
     let legal = 0
     const runs = 6_000
-    fc.assert(
+    await fc.assert(
       fc.property(arbitraryHistory(), (history) => {
         const verdict = checkLinearizability(history).kind
         if (verdict === 'legal') legal++
@@ -33,8 +33,8 @@ describe('compared to a search over all orders', () => {
     expect(legal).toBeLessThan((runs * 19) / 20)
   })
 
-  it('reports a part of the history that is itself illegal', () => {
-    fc.assert(
+  it('reports a part of the history that is itself illegal', async () => {
+    await fc.assert(
       fc.property(arbitraryHistory(), (history) => {
         const verdict = checkLinearizability(history)
         if (verdict.kind !== 'illegal') return
@@ -45,9 +45,9 @@ describe('compared to a search over all orders', () => {
     )
   })
 
-  it('gives condensed histories the same verdict as the originals', () => {
+  it('gives condensed histories the same verdict as the originals', async () => {
     const counts = { explainable: 0, not: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(arbitraryHistory(), changedRun()), (history) => {
         const condensed = condenseClusters(history)
         const isSame = condensed.length === history.length && condensed.every((each) => history.includes(each))
@@ -63,8 +63,8 @@ describe('compared to a search over all orders', () => {
 })
 
 describe('histories generated from a sequential run', () => {
-  it('are legal', () => {
-    fc.assert(
+  it('are legal', async () => {
+    await fc.assert(
       fc.property(sequentialRun(60), (history) => {
         expect(checkLinearizability(history).kind).toBe('legal')
       }),
@@ -72,8 +72,8 @@ describe('histories generated from a sequential run', () => {
     )
   })
 
-  it('are illegal if one read is changed to a value that was never written', () => {
-    fc.assert(
+  it('are illegal if one read is changed to a value that was never written', async () => {
+    await fc.assert(
       fc.property(sequentialRun(60), fc.nat(), (history, pick) => {
         const reads = history.filter((operation) => operation.op === 'get' && operation.status === 'ok')
         fc.pre(reads.length > 0)
@@ -92,9 +92,9 @@ describe('histories generated from a sequential run', () => {
     )
   })
 
-  it('are illegal if one read is changed to a value that was overwritten before it began', () => {
+  it('are illegal if one read is changed to a value that was overwritten before it began', async () => {
     let caught = 0
-    fc.assert(
+    await fc.assert(
       fc.property(spacedRun(40), fc.nat(), (history, pick) => {
         const stale = staleReads(history)
         fc.pre(stale.length > 0)
@@ -110,8 +110,8 @@ describe('histories generated from a sequential run', () => {
     expect(caught).toBe(300)
   })
 
-  it('are illegal if the write that a read returned is removed, or reported as failed', () => {
-    fc.assert(
+  it('are illegal if the write that a read returned is removed, or reported as failed', async () => {
+    await fc.assert(
       fc.property(spacedRun(40), fc.nat(), fc.boolean(), (history, pick, out) => {
         const seen = history.flatMap((operation) =>
           operation.op === 'get' && operation.status === 'ok' && operation.result !== null ? [operation.result] : [],
@@ -128,8 +128,8 @@ describe('histories generated from a sequential run', () => {
     )
   })
 
-  it('have the same verdict as a search over all orders, after any change of one result', () => {
-    fc.assert(
+  it('have the same verdict as a search over all orders, after any change of one result', async () => {
+    await fc.assert(
       fc.property(changedRun(), (history) => {
         expect(checkLinearizability(history).kind).toBe(isExplainable(history) ? 'legal' : 'illegal')
       }),

@@ -11,8 +11,7 @@ import { escapeRegExp, filesOf, stemOf } from './test-files.js'
 
 /** The result of running a killer. Only `failed` kills a mutant, and only `passed` qualifies a killer. */
 export type Outcome =
-  | { readonly status: 'passed' }
-  | { readonly status: 'failed' | 'inconclusive'; readonly message: string }
+  { readonly status: 'passed' } | { readonly status: 'failed' | 'inconclusive'; readonly message: string }
 
 export interface TestResult extends TestKiller {
   /** The first line of the error, or null if the test has passed. */

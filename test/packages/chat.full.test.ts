@@ -2,15 +2,12 @@
 import { randomUUID } from 'node:crypto'
 import type { Browser, BrowserContext } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { TEMPLATES } from '../../cli/new/templates.js'
 import { upTo } from '../app/runtime/entities/fixtures.js'
 import { CHROMIUM, launchChromium } from '../support/chromium.js'
 import { Deployment } from './chat/deployment.js'
 import { API_KEY, type ModelCall, Provider, RETRY_AFTER_SECONDS } from './chat/provider.js'
 import { PATIENCE, Tab } from './chat/tab.js'
 import { removeProjects } from './projects.js'
-
-const canRun = CHROMIUM !== undefined && Number.parseInt(process.versions.node, 10) >= TEMPLATES.chat.node
 
 /** Makes a page's next request for output name a run that does not exist. The server answers as if the start were late. */
 const MISS_FIRST_OUTPUT = `{
@@ -24,7 +21,7 @@ const MISS_FIRST_OUTPUT = `{
 }`
 
 // The tests share one cluster, and each continues where the one before it ended.
-describe.runIf(canRun)('the template chat (needs Chromium and Node 22)', () => {
+describe.runIf(CHROMIUM !== undefined)('the template chat (needs Chromium)', () => {
   const provider = new Provider()
   let providerUrl: string
   let deployment: Deployment

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { TEMPLATES, type Template, type TemplateName } from '../../cli/new/templates.js'
+import { TEMPLATES, type TemplateName } from '../../cli/new/templates.js'
 import { packageVersion } from '../../src/common/process/package.js'
 import { root } from '../conventions/project.js'
 import { deadLinksOf } from './links.js'
@@ -56,11 +56,7 @@ export function templatesSuite(): void {
     expect(output).toMatch(/Tests +2 passed/)
   })
 
-  for (const name of NAMES) {
-    const { node = 20 }: Template = TEMPLATES[name]
-    // Only a Node that is too old for a template's packages skips it.
-    describe.runIf(Number.parseInt(process.versions.node, 10) >= node)(name, () => projectSuite(name))
-  }
+  for (const name of NAMES) describe(name, () => projectSuite(name))
 }
 
 function projectSuite(name: SmallTemplate): void {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   type AcceptorState,
@@ -184,7 +184,7 @@ describe('init on several nodes at the same time, with messages in any order', (
         dies: fc.option(fc.record({ node: fc.nat(4), after: fc.nat(60) })),
       })
       await fc.assert(
-        fc.asyncProperty(plan, async ({ seed, nodes, initiators, lossRate, dies }) => {
+        fc.property(plan, async ({ seed, nodes, initiators, lossRate, dies }) => {
           const all = Array.from({ length: nodes }, (_, at) => at)
           const world = new World(
             seed,
@@ -230,7 +230,7 @@ test(
       lossRate: fc.constantFrom(0, 0, 0.1),
     })
     await fc.assert(
-      fc.asyncProperty(plan, async ({ seed, joins, initiators, lossRate }) => {
+      fc.property(plan, async ({ seed, joins, initiators, lossRate }) => {
         const world = new World(seed, joins, lossRate)
         const { nodes } = world
         const answers = startInits(

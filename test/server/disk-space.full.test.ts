@@ -76,7 +76,7 @@ it.skipIf(!canMount).each([[[400]], [[400, 400, 400]], [[300, 520, 520]]])(
     const keys: string[] = []
     let peakBytes = 0
     // A compaction fills the disk only briefly, so keep trying.
-    for (let rejectedRounds = 0; rejectedRounds < 20; ) {
+    for (let rejectedRounds = 0; rejectedRounds < 20;) {
       const written = (await Promise.all(Array.from({ length: 32 }, () => tryPut(db)))).filter((key) => key !== null)
       keys.push(...written)
       peakBytes = Math.max(peakBytes, usedBytes())

@@ -4,8 +4,8 @@ import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { loadDefinitions } from '../../src/common/grpc/proto-files.js'
 
 const CALLS = 100
-/** Node.js 24 collects more often. Without headroom, it takes at least 25 collections, and earlier versions at least 14. */
-const COLLECTIONS_MAX = Number.parseInt(process.versions.node, 10) >= 24 ? 20 : 12
+/** Without headroom, it takes at least 25 collections. */
+const COLLECTIONS_MAX = 20
 const key = Buffer.from('large')
 const value = new Uint8Array(1_000_000)
 let cluster: ProcessCluster

@@ -10,7 +10,7 @@ export const COMPILERS = [
 ] as const
 
 const COMPILER_OPTIONS = {
-  target: 'es2023',
+  target: 'es2025',
   lib: ['esnext'],
   module: 'nodenext',
   strict: true,

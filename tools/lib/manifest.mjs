@@ -22,22 +22,27 @@ export function manifestOf(spec, { checkout, lock }, importedPackages) {
 }
 
 function entryPoints(spec) {
-  const exports = {}
+  const targets = {}
   // TypeScript's `node10` resolution ignores `exports`, and reads `types` and `typesVersions`.
   const subpathTypes = {}
   for (const [subpath, module] of Object.entries(spec.exports)) {
     const file = `./dist/${module}.js`
     // `node` comes first for test runners that imitate a browser inside Node.
     const guard = spec.serverOnly?.includes(subpath) ? { node: file, browser: './src/browser/server-only.js' } : {}
-    exports[subpath] = { types: `./dist/${module}.d.ts`, ...guard, default: file }
-    if (subpath !== '.') subpathTypes[subpath.slice('./'.length)] = [exports[subpath].types]
+    targets[subpath] = { types: `./dist/${module}.d.ts`, ...guard, default: file }
+    if (subpath !== '.') subpathTypes[subpath.slice('./'.length)] = [targets[subpath].types]
   }
   if (spec === SDK) {
-    exports['./internal/*'] = './dist/src/*'
+    targets['./internal/*'] = './dist/src/*'
     subpathTypes['internal/*'] = ['./dist/src/*']
   }
-  exports['./package.json'] = './package.json'
-  return { main: exports['.'].default, types: exports['.'].types, typesVersions: { '*': subpathTypes }, exports }
+  targets['./package.json'] = './package.json'
+  return {
+    main: targets['.'].default,
+    types: targets['.'].types,
+    typesVersions: { '*': subpathTypes },
+    exports: targets,
+  }
 }
 
 function isOptionalPeer(spec, checkout, name) {

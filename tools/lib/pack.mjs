@@ -90,7 +90,7 @@ function sharedModules(sdkCode) {
       return !isLazy && needing.has(imported)
     })
   const needing = new Set()
-  for (let before = -1; needing.size > before; ) {
+  for (let before = -1; needing.size > before;) {
     before = needing.size
     for (const module of [...sdkCode.keys()].filter(needsOptionalPeer)) needing.add(module)
   }

@@ -32,6 +32,7 @@ export const SERVER = {
   // The Dockerfile and the Compose file build from the sources, and so work only in a checkout.
   files: [
     'assets',
+    'cli/check-node.mjs',
     'cli/holdfast.mjs',
     'deploy/haproxy.cfg',
     'deploy/helm',

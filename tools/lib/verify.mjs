@@ -12,7 +12,7 @@ const packageChecks = (tarball) => [
   {
     name: `types of ${basename(tarball)}`,
     script: '@arethetypeswrong/cli/dist/index.js',
-    // CommonJS programs can require() a module since Node 20.19.
+    // CommonJS programs can require() an ES module.
     args: [tarball, '--ignore-rules', 'cjs-resolves-to-esm'],
   },
 ]

@@ -85,7 +85,7 @@ async function measureDeletion(expireRuns: ExpireRuns, serverPids: readonly numb
   const countRuns = await expireRuns()
   const runs = await countRuns()
   let before = readCpu()
-  for (let left = runs; left > 0; ) {
+  for (let left = runs; left > 0;) {
     await sleep(POLL_MS)
     const now = readCpu()
     left = await countRuns()

@@ -1,5 +1,5 @@
 # Hosts in your own image. Copy this file and host.mjs into a project that depends on holdfast and prom-client.
-ARG BASE=docker.io/library/node:24-bookworm-slim
+ARG BASE=docker.io/library/node:26-bookworm-slim
 FROM ${BASE}
 WORKDIR /app
 # `holdfast new` may have put packages into vendor/. The pattern lets that folder be missing.

@@ -97,7 +97,7 @@ export function writePending(context: SaverContext, { address, taskId, taskPath,
  * first, because a delta channel is rebuilt from the older ones.
  */
 export async function deleteThread({ db, layout }: SaverContext, threadId: string): Promise<void> {
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     isDone = await db.transaction(async (tx) => {
       let limit = DELETES_PER_TRANSACTION
       for (const kind of ROW_KINDS) {

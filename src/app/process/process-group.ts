@@ -19,7 +19,7 @@ const GUARDED_COMMAND = `(trap '' TERM INT HUP QUIT USR1 USR2; (read _ <&4; kill
 
 /**
  * The options of a Node.js process whose memory is limited. V8 sizes its heap for the machine, and does not know that limit.
- * It would let garbage grow to four times the live data. Since Node 24, its young generation alone could take 128 MiB.
+ * It would let garbage grow to four times the live data. Its young generation alone could take 128 MiB.
  */
 export const LIMITED_HEAP_OPTIONS = ['--heap-growing-percent=100', '--max-semi-space-size=16']
 

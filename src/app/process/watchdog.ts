@@ -78,7 +78,9 @@ export class WatchdogThread {
     // Bundlers recognize an imported `Worker`, and fail unless they can resolve its file at build time.
     const threads = process.getBuiltinModule('node:worker_threads')
     this.#worker = new threads.Worker(hostModuleUrl('app/process/watchdog-worker'), { workerData, execArgv: [] })
-    this.#worker.on('error', (error) => logger.log('error', `the watchdog has failed: ${error.message}`, { error }))
+    this.#worker.on('error', (error: Error) =>
+      logger.log('error', `the watchdog has failed: ${error.message}`, { error }),
+    )
     this.#worker.unref()
     this.#pulseTimer = setInterval(() => Atomics.add(this.#pulse, PULSE.beats, 1), PULSE_MS).unref()
     const probe = (): ProbeResult => ({ isDebugged: inspector.url() !== undefined, handler: currentScope() ?? null })

@@ -50,7 +50,7 @@ export class Upload {
   /** Adds bytes to the value. They are copied, so the caller may reuse its buffer afterwards. */
   async write(chunk: Uint8Array): Promise<void> {
     const { core, settings } = this.#context
-    for (let offset = 0; offset < chunk.length; ) {
+    for (let offset = 0; offset < chunk.length;) {
       const part = await this.#partWithRoom()
       const piece = chunk.subarray(offset, offset + part.bytes.length - part.length)
       part.bytes.set(piece, part.length)

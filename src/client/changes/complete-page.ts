@@ -17,7 +17,7 @@ export async function pollCompletePage(
   const { version } = page.changes.at(-1)!
   const after = (version - 1) as Version
   let { changes } = page
-  for (let start = page.resumeKey; start < end; ) {
+  for (let start = page.resumeKey; start < end;) {
     const rest = await poll({ ...body, start, end, after, history, rotation, bytesMax: 1, waitMs: 0 })
     // `history` keeps lagging replicas from answering. If the range has split, one side may have only later changes.
     const wanted = rest.changes.filter((change) => change.version === version)

@@ -26,7 +26,7 @@ export async function probeHistory(
 ): Promise<SpanHistory[]> {
   const probe = { ...PROBE, after, history }
   const found: SpanHistory[] = []
-  for (let { start } = span; start < span.end; ) {
+  for (let { start } = span; start < span.end;) {
     const page = await core.changesPage({ ...probe, start, end: span.end }, call)
     found.push({ start, end: page.end, history: page.history })
     start = page.end

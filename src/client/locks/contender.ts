@@ -108,7 +108,7 @@ export class Contender {
   async #findPredecessor(signal: AbortSignal): Promise<Key | null> {
     const ahead = this.#turn?.ahead
     if (ahead === undefined) return null
-    for (let end: Key | null = ahead.end; end !== null; ) {
+    for (let end: Key | null = ahead.end; end !== null;) {
       const request = { start: ahead.start, end, reverse: true, keysOnly: true, limit: 1 }
       const { rows, resume }: Page = await this.#core.scanPage(request, { signal })
       if (rows.length > 0) return rows[0]!.key

@@ -133,7 +133,7 @@ export class RecoveryCoordinator {
   async #stableView(lost: readonly NodeId[] | null): Promise<RecoveryView> {
     const { clock } = this.#deps
     const untilMs = clock.monotonicMs() + STALLED_MS
-    for (let before = ''; ; ) {
+    for (let before = ''; ;) {
       const view = await this.#readView()
       const rejection = checkLostNodes(view, lost ?? view.unreachable)
       if (rejection?.message === before) throw rejection
@@ -174,7 +174,7 @@ export class RecoveryCoordinator {
   async #fetchInventory(node: NodeId): Promise<NodeInventory> {
     // The inventory is JSON text that arrives in pages. `reader` tells the node which requests belong together.
     const reader = Math.floor(this.#deps.clock.monotonicMs() * 1_000)
-    for (let text = ''; ; ) {
+    for (let text = ''; ;) {
       const page = await this.#deps.send(node, { kind: 'inventory', reader, offset: text.length })
       text += page
       if (page.length < INVENTORY_PAGE_CHARACTERS) return JSON.parse(text) as NodeInventory

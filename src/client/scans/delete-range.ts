@@ -47,7 +47,7 @@ async function* deletePages(core: ClientCore, span: Span, call: CoreCallOptions)
   const limit = Math.min(batchOperationsMax, scanRowsMax)
   const bytesMax = Math.min(Math.ceil(batchBytesMax / 2), scanBytesMax)
   const pages = readAheadOf(core, call)
-  for (let start: Key | null = span.start; start !== null; ) {
+  for (let start: Key | null = span.start; start !== null;) {
     const page = await pages.read({ start, end: span.end, reverse: false, keysOnly: true, limit, bytesMax })
     start = page.resume
     const rows = withoutWaiters(page.rows, span)

@@ -43,7 +43,7 @@ export async function scanEntryPage<T>(query: ScanQuery, fetchRows: FetchRows): 
 export async function* scanRows(core: ClientCore, scan: RowScan, call: CoreCallOptions): ReturnType<FetchRows> {
   const scanner = core.scanner(scan, call)
   try {
-    for (let remaining = scan.limit; remaining > 0; ) {
+    for (let remaining = scan.limit; remaining > 0;) {
       const page = await scanner.next(Math.min(remaining, core.pageRowsMax))
       if (page === null) return
       const rows = withoutWaiters(page.rows, scan)

@@ -18,13 +18,6 @@ const shared = processWide('transactionScopes', {
   runningCount: 0,
 })
 
-/**
- * Before Node.js 24, an enabled storage slows every promise in the process, so it is disabled while no callback runs.
- * Other runtimes have no such cost, and differ in how a disabled storage behaves.
- */
-const USES_PROMISE_HOOKS =
-  Number.parseInt(process.versions.node, 10) < 24 && !('bun' in process.versions) && !('deno' in process.versions)
-
 /** Calls the callback of a transaction. Until it settles, `expectOutsideTransaction` throws in all that it starts. */
 export async function runInScope<T>(scope: CallbackScope, callback: () => T | Promise<T>): Promise<T> {
   scope.isRunning = true
@@ -35,7 +28,6 @@ export async function runInScope<T>(scope: CallbackScope, callback: () => T | Pr
   } finally {
     scope.isRunning = false
     shared.runningCount--
-    if (shared.runningCount === 0 && USES_PROMISE_HOOKS) shared.storage.disable()
   }
 }
 

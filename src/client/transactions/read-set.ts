@@ -245,7 +245,7 @@ export class ReadSet {
 
   async #repeatScan({ span, version }: Extract<Observation, { span: Span }>): Promise<void> {
     const request = { end: span.end, reverse: false, keysOnly: true, limit: this.#core.pageRowsMax }
-    for (let start: Key | null = span.start; start !== null; ) {
+    for (let start: Key | null = span.start; start !== null;) {
       const { page, stamp } = await this.#stampedPage({ ...request, start })
       if (stamp.newest > version) throw conflictOn(start, `the span from ${formatKey(start)}`)
       start = page.resume

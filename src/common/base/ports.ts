@@ -36,10 +36,7 @@ export const silentLogger: Logger = { log() {} }
 
 /** Histograms of a node. Seconds or bytes, as the name says; src/server/monitoring/metrics.ts defines the buckets. */
 export type HistogramName =
-  | 'loop_iteration_seconds'
-  | 'event_loop_delay_seconds'
-  | 'wal_fsync_seconds'
-  | 'wal_batch_bytes'
+  'loop_iteration_seconds' | 'event_loop_delay_seconds' | 'wal_fsync_seconds' | 'wal_batch_bytes'
 
 /**
  * Counters of a node. Labels: `requests_total` kind and code; `snapshots_total` direction (in, out) and outcome (done,

@@ -32,7 +32,7 @@ export function utf8FromText(text: string): string | null {
 export function textFromUtf8(bytes: string): string | null {
   if (ASCII.test(bytes)) return bytes
   let text = ''
-  for (let offset = 0; offset < bytes.length; ) {
+  for (let offset = 0; offset < bytes.length;) {
     const first = bytes.charCodeAt(offset)
     // The first byte gives the length of the sequence. 0 means that no valid sequence begins with this byte.
     const length = first < 0x80 ? 1 : first < 0xc2 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf5 ? 4 : 0

@@ -41,7 +41,7 @@ export function encodeTuple(tuple: readonly TupleElement[]): string {
 /** The inverse of `encodeTuple`. Throws INVALID_ARGUMENT for any other bytes. */
 export function decodeTuple(bytes: string): TupleElement[] {
   const elements: TupleElement[] = []
-  for (let offset = 0; offset < bytes.length; ) {
+  for (let offset = 0; offset < bytes.length;) {
     const { element, end } = decodeElement(bytes, offset, 1)
     elements.push(element)
     offset = end
@@ -138,7 +138,7 @@ function decodeElement(bytes: string, offset: number, depth: number): { element:
 function decodeNested(bytes: string, from: number, depth: number): { element: TupleElement[]; end: number } {
   if (depth > DEPTH_MAX) throw malformed(`it is nested more than ${DEPTH_MAX} deep`)
   const elements: TupleElement[] = []
-  for (let offset = from; offset < bytes.length; ) {
+  for (let offset = from; offset < bytes.length;) {
     if (bytes[offset] === END) return { element: elements, end: offset + 1 }
     const { element, end } = decodeElement(bytes, offset, depth + 1)
     elements.push(element)

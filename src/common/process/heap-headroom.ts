@@ -1,4 +1,4 @@
-import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 const MiB = 1024 * 1024
@@ -6,8 +6,8 @@ const MiB = 1024 * 1024
 const HEADROOM_BYTES = 192 * MiB
 /** The highest growth that V8 would choose by itself. */
 const GROWTH_FACTOR_MAX = 3
-/** Node.js 24. A later version keeps its defaults, as it may have dropped the flag. */
-const V8_MAJOR_MAX = 13
+/** Node.js 26. A later version keeps its defaults, as it may have dropped the flag. */
+const V8_MAJOR_MAX = 14
 
 /**
  * Lets a small heap grow further between full garbage collections, unless `node` was started with such a flag
@@ -33,6 +33,6 @@ export function keepHeapHeadroom(): void {
 }
 
 function isFullCollection(entry: PerformanceEntry): boolean {
-  const { detail } = entry as PerformanceEntry & { readonly detail: NodeGCPerformanceDetail }
+  const { detail } = entry as PerformanceEntry & { readonly detail: { readonly kind: number } }
   return detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR
 }

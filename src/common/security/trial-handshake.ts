@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { Duplex, PassThrough } from 'node:stream'
+import { duplexPair } from 'node:stream'
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls'
 import { chainOf } from './certificate-monitor.js'
 
@@ -17,16 +17,15 @@ interface TrialResult {
  */
 export async function trialHandshake(certificates: SecureContextOptions): Promise<TrialResult> {
   const options = { ...certificates, rejectUnauthorized: false }
-  const [up, down] = [new PassThrough(), new PassThrough()]
+  const [socket, serverSocket] = duplexPair()
   const server = createServer({ ...options, requestCert: true })
-  const socket = Duplex.from({ readable: down, writable: up })
   const client = connect({ ...options, socket, checkServerIdentity: () => undefined })
   server.on('tlsClientError', (error) => client.destroy(error))
   const accepted = new Promise<TLSSocket>((resolve, reject) => {
     server.on('secureConnection', (peer) => resolve(peer.on('error', reject)))
     client.on('error', reject)
   })
-  server.emit('connection', Duplex.from({ readable: up, writable: down }))
+  server.emit('connection', serverSocket)
   try {
     const [peer] = await Promise.all([accepted, once(client, 'secureConnect')])
     return { asClient: rejectionBy(peer), asServer: rejectionBy(client), chain: chainOf(peer) }

@@ -212,7 +212,7 @@ async function verifyRange(
 ): Promise<RecordSummary> {
   const { span } = descriptor
   const [storedChanges, inSnapshot, live] = [emptySummary(), emptySummary(), emptySummary()]
-  for (let after: SnapshotPosition | null = null, more = true; more; ) {
+  for (let after: SnapshotPosition | null = null, more = true; more;) {
     const page: SnapshotPage = { storage, span, after, upTo: plan.version, bytesMax: PAGE_BYTES }
     const read = await fromCallback<{ records: readonly StateRecord[]; more: boolean }>((done) =>
       readRecords(target, page, (error, records, hasMore) => done(error, { records, more: hasMore })),

@@ -83,7 +83,7 @@ function partsOf({ ranges }: PointInTime, base: Manifest | undefined): Part[] {
 function groupSpans<T extends KeySpan>(spans: readonly T[], starts: readonly Key[]): T[][] {
   const groups: T[][] = []
   for (const span of spans) {
-    for (let { start } = span; start < span.end; ) {
+    for (let { start } = span; start < span.end;) {
       if (start === starts[groups.length]) groups.push([])
       const next = starts[groups.length] ?? span.end
       const end = next < span.end ? next : span.end
@@ -106,14 +106,14 @@ async function scanRange(
   }: { backup: BackupInfo; keys: PreviousKeys; stream: ChunkStream; failed: AbortSignal },
 ): Promise<RangeSummary> {
   const summary = { start, ...emptySummary() }
-  for (let from = start; from < end; ) {
+  for (let from = start; from < end;) {
     failed.throwIfAborted()
     const request = { start: from, end, at: backup.to, reverse: false, keysOnly: false, limit: limits.scanRowsMax }
     const { rows, resume } = await core.scanPage(request, call)
     for (const row of rows) addToSummary(summary, summarizeRecord(row))
     // Compare the page with the previous snapshot piece by piece, because that snapshot's keys arrive in chunks whose
     // boundaries differ from those of the pages.
-    for (const limit = resume ?? end; from < limit; ) {
+    for (const limit = resume ?? end; from < limit;) {
       const previous = await keys.next(limit)
       const current = rows.filter(({ key }) => from <= key && key < previous.end)
       await stream.add(differences(backup, previous.versions, current))

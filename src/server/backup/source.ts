@@ -138,7 +138,7 @@ async function probeRanges(
 ) {
   const pages: Awaited<ReturnType<typeof probe>>[] = []
   await inParallel(spans, RANGE_CONCURRENCY, async ({ start, end }) => {
-    for (let from = start; from < end; ) {
+    for (let from = start; from < end;) {
       const page = await probe(source, { start: from, end }, at, options)
       pages.push(page)
       from = page.range.end ?? end

@@ -118,7 +118,7 @@ async function discoverMembers<Node extends Candidate>(
   const members = new Map([[own.token, own]])
   const visited = new Set([own.peerAddress])
   const unreachable: string[] = []
-  for (let frontier = own.others; frontier.length > 0; ) {
+  for (let frontier = own.others; frontier.length > 0;) {
     const unvisited = [...new Set(frontier)].filter((address) => !visited.has(address))
     for (const address of unvisited) visited.add(address)
     const responses = await callAll(unvisited, deps.identify)

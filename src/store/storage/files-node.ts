@@ -238,7 +238,7 @@ async function fillWithZeros(handle: FileHandle, size: number): Promise<void> {
   const zeros = new Uint8Array(Math.min(FILL_WRITE_BYTES, size))
   const writePiece = async (start: number): Promise<void> => {
     const end = Math.min(start + zeros.length, size)
-    for (let offset = start; offset < end; ) {
+    for (let offset = start; offset < end;) {
       const { bytesWritten } = await handle.write(zeros, 0, end - offset, offset)
       offset += bytesWritten
     }

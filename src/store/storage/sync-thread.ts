@@ -104,7 +104,7 @@ export class SyncThread {
       workerData,
       transferList: [workerPort],
     })
-    worker.on('error', (error) => {
+    worker.on('error', (error: Error) => {
       this.#thread = null
       while (this.#queue.length > 0) this.#queue.shift()!.done(error)
     })

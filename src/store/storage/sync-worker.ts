@@ -7,7 +7,7 @@ import { REQUESTS, RESPONSES, type SyncChannel, type SyncFailure } from './sync-
  */
 const { counters, write, port } = workerData as SyncChannel
 let buffer: ArrayBufferLike = new ArrayBuffer(0)
-for (let requests = 0; ; ) {
+for (let requests = 0; ;) {
   // Sleep until the main thread increments the request count. It posts a buffer first, unless the last one is reused.
   Atomics.wait(counters, REQUESTS, requests)
   requests = Atomics.load(counters, REQUESTS)
@@ -23,7 +23,7 @@ function writeAndSync(): SyncFailure | null {
   const [fd, offset, length, at] = write as unknown as [number, number, number, number]
   const bytes = new Uint8Array(buffer, offset, length)
   try {
-    for (let written = 0; written < length; ) {
+    for (let written = 0; written < length;) {
       written += writeSync(fd, bytes, written, length - written, at + written)
     }
     fdatasyncSync(fd)

@@ -103,7 +103,7 @@ describe.skipIf(NGINX === undefined)('through nginx with the configuration in th
 })
 
 /** Each test continues where the previous one ended. */
-describe.sequential('a deployed app', () => {
+describe('a deployed app', () => {
   it('moves a page to the new release without a disconnect, and runs each of its commands once', async () => {
     const { client } = connectPage(runnerUrl())
     const cart = client.entity('cart', 'moving')

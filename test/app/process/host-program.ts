@@ -11,7 +11,7 @@ const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(
 
 const misbehaviors = {
   loop() {
-    for (const endMs = Date.now() + 600_000; Date.now() < endMs; );
+    for (const endMs = Date.now() + 600_000; Date.now() < endMs;);
   },
   // The child ends when this process does.
   exec: () => execFileSync('sh', ['-c', 'while kill -0 $PPID; do sleep 1; done']),

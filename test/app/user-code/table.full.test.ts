@@ -29,7 +29,7 @@ for (const place of TABLE.toReversed()) {
     for (const column of COLUMNS) {
       const cell = place.cells[column]
       if (cell.kind === 'deploy')
-        it.sequential(`${column}: ${cell.text}`, () => cell.run(createRunner(cluster.db, project)))
+        it(`${column}: ${cell.text}`, { concurrent: false }, () => cell.run(createRunner(cluster.db, project)))
     }
 
     const cells = hostCellsOf(place, 'real')
@@ -44,7 +44,7 @@ for (const place of TABLE.toReversed()) {
     afterAll(() => world.stop())
 
     for (const [column, cell] of cells) {
-      it.sequential(`${column}: ${cell.text}`, async ({ expect }) => {
+      it(`${column}: ${cell.text}`, { concurrent: false }, async ({ expect }) => {
         await checkCell(world, column, cell)
         expect(world.deaths > 0, 'whether the host was killed').toBe(column === 'blocks' && !place.isolatedModule)
         expect(world.deaths, 'how many hosts were killed').toBeLessThanOrEqual(DEATHS_MAX)

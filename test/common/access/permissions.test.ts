@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { parseKey } from '../../../cli/input/keys.js'
 import { keys } from '../../../src/app/model/entity/rows.js'
@@ -16,24 +16,24 @@ const open = (prefix: unknown[]) => `${JSON.stringify(prefix).slice(0, -1)},*]`
 const RUNS = { numRuns: 2_000 }
 
 describe('a key permission', () => {
-  it('covers exactly the strings that it names', () => {
+  it('covers exactly the strings that it names', async () => {
     const property = fc.property(word, word, (own, key) => {
       const permissions = new Permissions([`read:${own}*`, `write:${own}`])
       expect(permissions.allowsKey('read', encodeKey(key))).toBe(key.startsWith(own))
       expect(permissions.allowsSpan('read', storedSpan({ prefix: key }))).toBe(key.startsWith(own))
       expect(permissions.allowsKey('write', encodeKey(key))).toBe(key === own)
     })
-    fc.assert(property, RUNS)
+    await fc.assert(property, RUNS)
   })
 
-  it('covers exactly the tuples and groups that it names', () => {
+  it('covers exactly the tuples and groups that it names', async () => {
     const property = fc.property(elements, elements, (own, key) => {
       const permissions = new Permissions([`read:${open(own)}`, `write:[${open(own)}]`])
       expect(permissions.allowsKey('read', encodeKey(key))).toBe(begins(key, own))
       expect(permissions.allowsKey('write', encodeKey([key, 'x']))).toBe(begins(key, own))
       expect(permissions.allowsKey('write', encodeKey(key))).toBe(false)
     })
-    fc.assert(property, RUNS)
+    await fc.assert(property, RUNS)
   })
 
   it.each([

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { LogClock } from '../../../src/common/base/hlc.js'
 import type { NodeId } from '../../../src/common/base/ids.js'
@@ -130,8 +130,8 @@ const commands = fc.commands(
   { maxCommands: 60, size: 'max' },
 )
 
-it('log time never goes back, is at most a tenth too fast or slow unless it is corrected forward, and approaches the lower median of the known clocks', () => {
-  fc.assert(
+it('log time never goes back, is at most a tenth too fast or slow unless it is corrected forward, and approaches the lower median of the known clocks', async () => {
+  await fc.assert(
     fc.property(commands, (list) => {
       fc.modelRun(
         () => ({

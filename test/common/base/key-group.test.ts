@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { ClusterId, Key } from '../../../src/common/base/ids.js'
 import { keyGroupOf, splitPoint, splitsKeyGroup } from '../../../src/common/base/key-group.js'
@@ -28,8 +28,8 @@ test('tuple keys with the same nested tuple in front are a group, other keys hav
   expect(keyGroupOf(storedKey(KEYSPACES.tuple, '\xa0\x05cut off'))).toBe(null)
 })
 
-test('a split point never separates a group, and is the requested key unless that lies inside of one', () => {
-  fc.assert(
+test('a split point never separates a group, and is the requested key unless that lies inside of one', async () => {
+  await fc.assert(
     fc.property(fc.array(keys, { minLength: 1, maxLength: 30 }), keys, (present, at) => {
       const point = splitPoint(at, DATA_SPAN)!
       expect(splitsKeyGroup(point)).toBe(false)
@@ -43,9 +43,9 @@ test('a split point never separates a group, and is the requested key unless tha
   )
 })
 
-test('the group of a key is its whole first element, and the first ranges of a cluster separate no group', () => {
+test('the group of a key is its whole first element, and the first ranges of a cluster separate no group', async () => {
   const node = { clientAddress: 'a:1', peerAddress: 'a:2', pid: 1, token: 't', rangeVersion: 1 }
-  fc.assert(
+  await fc.assert(
     fc.property(tuples, tuples, (group, rest) => {
       const key = tupleKey(group, ...rest)
       expect(keyGroupOf(key)).toBe(tupleKey(group))
@@ -56,13 +56,13 @@ test('the group of a key is its whole first element, and the first ranges of a c
   )
 })
 
-test('a range that begins with the group is split after it, or not at all if it covers only that group', () => {
+test('a range that begins with the group is split after it, or not at all if it covers only that group', async () => {
   const group = tupleKey(['a'])
   const inside = tupleKey(['a'], 7)
   const next = tupleKey(['a', null])
   expect(splitPoint(inside, { start: group, end: null })).toBe(next)
   expect(splitPoint(inside, { start: group, end: next })).toBe(null)
-  fc.assert(
+  await fc.assert(
     fc.property(keys, (key) => {
       const other = keyGroupOf(key)
       if (other === group) expect(key < next).toBe(true)

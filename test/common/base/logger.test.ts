@@ -1,5 +1,6 @@
 import { Console } from 'node:console'
 import { PassThrough } from 'node:stream'
+import { text } from 'node:stream/consumers'
 import pino from 'pino'
 import { expect, it, vi } from 'vitest'
 import { fromLeveledLogger } from '../../../src/common/base/logger.js'
@@ -14,12 +15,12 @@ it('a pino logger and its children receive the message, the fields and the error
   expect(lines).toMatchObject([line, { ...line, service: 'shop' }])
 })
 
-it('console prints the message, followed by the fields if there are any', () => {
+it('console prints the message, followed by the fields if there are any', async () => {
   const output = new PassThrough()
   const logger = fromLeveledLogger(new Console({ stdout: output, colorMode: false }))
   logger.log('info', 'serving', { node: 1 })
   logger.log('error', 'stopped')
-  expect(String(output.read())).toBe('serving { node: 1 }\nstopped\n')
+  expect(await text(output.end())).toBe('serving { node: 1 }\nstopped\n')
 })
 
 it('any other logger is called as a method with the message first, as winston expects', () => {

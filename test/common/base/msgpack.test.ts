@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { encodeValue } from '../../../src/client/data/values.js'
 import { checkMsgpack } from '../../../src/common/base/msgpack.js'
@@ -15,8 +15,8 @@ function encoded(value: unknown): Uint8Array | null {
 }
 
 describe('untrusted msgpack', () => {
-  it('is accepted as the SDK writes it, and rejected if it is truncated or has extra bytes', () => {
-    fc.assert(
+  it('is accepted as the SDK writes it, and rejected if it is truncated or has extra bytes', async () => {
+    await fc.assert(
       fc.property(value, fc.nat(1_000), (value, cut) => {
         const bytes = encoded(value)
         if (bytes === null) return

@@ -12,7 +12,7 @@ function ticking() {
   const pass = (seconds: number, lateMs: number): number => {
     const stepMs = limits.tickMs + lateMs
     let pausedMs = 0
-    for (const untilMs = nowMs + 1_000 * seconds; nowMs < untilMs; ) {
+    for (const untilMs = nowMs + 1_000 * seconds; nowMs < untilMs;) {
       nowMs += stepMs
       overload.timerFired(lateMs)
       if (overload.pauseMs > 0) pausedMs += stepMs

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { textFromUtf8, utf8FromText } from '../../../src/common/base/text.js'
 import { times } from '../../support/property.js'
@@ -9,8 +9,8 @@ const anyBytes = fc.array(
 )
 
 describe('utf-8 as binary strings', () => {
-  test('equals the encoding of Buffer for well-formed text, and can be decoded', () => {
-    fc.assert(
+  test('equals the encoding of Buffer for well-formed text, and can be decoded', async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.string({ unit: 'binary' }), fc.string()), (text) => {
         expect(utf8FromText(text)).toBe(Buffer.from(text, 'utf8').toString('latin1'))
         expect(textFromUtf8(utf8FromText(text)!)).toBe(text)
@@ -19,11 +19,11 @@ describe('utf-8 as binary strings', () => {
     )
   })
 
-  test("text with an unpaired surrogate can't be encoded", () => {
+  test("text with an unpaired surrogate can't be encoded", async () => {
     for (const text of ['\ud800', 'a\udc00b', '\udc00\ud800', '\ud83d\ud83d\ude00']) {
       expect(utf8FromText(text)).toBeNull()
     }
-    fc.assert(
+    await fc.assert(
       fc.property(units, (text) => {
         const lossless = Buffer.from(text, 'utf8').toString('utf8') === text
         expect(utf8FromText(text) !== null).toBe(lossless)
@@ -32,9 +32,9 @@ describe('utf-8 as binary strings', () => {
     )
   })
 
-  test('bytes are decoded exactly like by a strict decoder', () => {
+  test('bytes are decoded exactly like by a strict decoder', async () => {
     const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-    fc.assert(
+    await fc.assert(
       fc.property(anyBytes, (bytes) => {
         let expected: string | null = null
         try {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { HashedTimerWheel, WheelTimer } from '../../../src/common/base/timer-wheel.js'
 import { FakeClock } from '../../client/fake-clock.js'
@@ -20,8 +20,8 @@ function setUp(): { clock: FakeClock; wheel: HashedTimerWheel } {
 }
 
 describe('the timer wheel', () => {
-  it('fires every timer once, never early and at most 4 ms late, over any number of rounds', () => {
-    fc.assert(
+  it('fires every timer once, never early and at most 4 ms late, over any number of rounds', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: 20_000 }), { minLength: 1, maxLength: 50 }), (delays) => {
         const { clock, wheel } = setUp()
         const alarms = delays.map((delayMs) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { TokenBucket } from '../../../src/common/base/token-bucket.js'
 
@@ -58,7 +58,7 @@ it('follows a change of its rate and capacity', () => {
   expect(bucket.tokens).toBe(10)
 })
 
-it('agrees with the generic cell rate algorithm, which keeps only the time at which the bucket is full', () => {
+it('agrees with the generic cell rate algorithm, which keeps only the time at which the bucket is full', async () => {
   const steps = fc.array(fc.record({ waitMs: fc.nat(80), cost: fc.nat(150) }))
   const property = fc.property(steps, (all) => {
     const bucket = new TokenBucket(RATE)
@@ -72,5 +72,5 @@ it('agrees with the generic cell rate algorithm, which keeps only the time at wh
       expect(bucket.tokens).toBe(RATE.capacity - (fullAtMs - nowMs) * RATE.tokensPerMs)
     }
   })
-  fc.assert(property)
+  await fc.assert(property)
 })

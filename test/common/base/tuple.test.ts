@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodeTuple, encodeTuple, type TupleElement, tuplePrefixSpan } from '../../../src/common/base/tuple.js'
 import { times } from '../../support/property.js'
@@ -76,8 +76,8 @@ const { tuple: tuples } = fc.letrec<{ tuple: TupleElement[]; element: TupleEleme
 const pairs = fc.tuple(tuples, tuples, tuples).map(([shared, a, b]) => [shared.concat(a), shared.concat(b)] as const)
 
 describe('tuple order', () => {
-  test('encoded tuples sort like their values, and are equal only for equal tuples', () => {
-    fc.assert(
+  test('encoded tuples sort like their values, and are equal only for equal tuples', async () => {
+    await fc.assert(
       fc.property(fc.oneof(pairs, fc.tuple(tuples, tuples)), ([a, b]) => {
         const forms = [encodeTuple(a), encodeTuple(b)] as const
         const order = forms[0] < forms[1] ? -1 : forms[0] > forms[1] ? 1 : 0
@@ -87,9 +87,9 @@ describe('tuple order', () => {
     )
   })
 
-  test('numbers and bigints share one numeric order', () => {
+  test('numbers and bigints share one numeric order', async () => {
     const mixed = fc.oneof(numbers, bigints)
-    fc.assert(
+    await fc.assert(
       fc.property(mixed, mixed, (a, b) => {
         const forms = [encodeTuple([a]), encodeTuple([b])] as const
         const order = forms[0] < forms[1] ? -1 : forms[0] > forms[1] ? 1 : 0
@@ -111,8 +111,8 @@ describe('tuple order', () => {
 })
 
 describe('encoded tuples', () => {
-  test('are decoded to the same values and types', () => {
-    fc.assert(
+  test('are decoded to the same values and types', async () => {
+    await fc.assert(
       fc.property(tuples, (tuple) => {
         expect(decodeTuple(encodeTuple(tuple))).toEqual(tuple)
       }),
@@ -132,8 +132,8 @@ describe('encoded tuples', () => {
     }
   })
 
-  test('the prefix of a tuple has a prefix of its encoding, and the span of the prefix has exactly the tuples that begin with it', () => {
-    fc.assert(
+  test('the prefix of a tuple has a prefix of its encoding, and the span of the prefix has exactly the tuples that begin with it', async () => {
+    await fc.assert(
       fc.property(tuples, tuples, (prefix, other) => {
         const span = tuplePrefixSpan(prefix)
         const inside = (tuple: TupleElement[]) => encodeTuple(tuple) >= span.start && encodeTuple(tuple) < span.end
@@ -156,9 +156,9 @@ describe('encoded tuples', () => {
     expect(encodeTuple([Math.PI])).toHaveLength(10)
   })
 
-  test('a truncated or changed encoding is rejected, or is that of another tuple', () => {
+  test('a truncated or changed encoding is rejected, or is that of another tuple', async () => {
     const element = fc.nat(255).map((byte) => String.fromCharCode(byte))
-    fc.assert(
+    await fc.assert(
       fc.property(tuples, fc.nat(), element, fc.constantFrom('cut', 'change', 'add'), (tuple, place, byte, how) => {
         const form = encodeTuple(tuple)
         const at = form.length === 0 ? 0 : place % form.length

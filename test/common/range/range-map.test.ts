@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Generation, Key, RangeId } from '../../../src/common/base/ids.js'
@@ -26,8 +26,8 @@ const covers = (span: Span, n: number) =>
   n >= span.start.charCodeAt(0) && (span.end === null || n < span.end.charCodeAt(0))
 
 describe('spans', () => {
-  test('contain, overlap and intersect like sets of keys', () => {
-    fc.assert(
+  test('contain, overlap and intersect like sets of keys', async () => {
+    await fc.assert(
       fc.property(spans, spans, (a, b) => {
         const common = keysOf(a).filter((n) => covers(b, n))
         expect(keysOf(a)).toEqual(Array.from({ length: KEYS }, (_, n) => n).filter((n) => contains(a, key(n))))
@@ -53,8 +53,8 @@ describe('spans', () => {
 })
 
 describe('range map', () => {
-  test('behaves like a plain list of ranges', () => {
-    fc.assert(
+  test('behaves like a plain list of ranges', async () => {
+    await fc.assert(
       fc.property(fc.array(extents, { maxLength: 25 }), spans, fc.nat(), (items, span, victim) => {
         const map = new RangeMap<RangeExtent>((item) => item)
         let model: RangeExtent[] = []
@@ -114,8 +114,8 @@ describe('range map', () => {
   })
 })
 
-test('merged spans have the same keys, in order, and do not touch each other', () => {
-  fc.assert(
+test('merged spans have the same keys, in order, and do not touch each other', async () => {
+  await fc.assert(
     fc.property(fc.array(spans, { maxLength: 5 }), (all) => {
       const result = mergeSpans(all)
       expect(result.flatMap(keysOf)).toEqual([...new Set(all.flatMap(keysOf))].sort((a, b) => a - b))

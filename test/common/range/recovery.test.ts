@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Key, Version } from '../../../src/common/base/ids.js'
@@ -145,7 +145,7 @@ describe('planRecovery', () => {
     expect(planOf(corrupt, replicaOn(2, { state: 'none' })).losses).toMatchObject([{ after: 0, source: { node: 1 } }])
   })
 
-  it('gives every key to exactly one source, of the highest generation that has it', () => {
+  it('gives every key to exactly one source, of the highest generation that has it', async () => {
     const bounds = fc.subarray([...'abcdef'], { minLength: 1, maxLength: 2 }).map(([start, end]) => span(start!, end))
     const randomRanges = fc.array(
       fc.record({ span: bounds, generation: fc.integer({ min: 1, max: 4 }), index: fc.nat(9) }),
@@ -161,7 +161,7 @@ describe('planRecovery', () => {
         expect(sources.map(({ source }) => source?.descriptor.generation ?? 0)).toEqual([newest])
       }
     })
-    fc.assert(holds, times(100, 1))
+    await fc.assert(holds, times(100, 1))
   })
 })
 

@@ -132,8 +132,9 @@ class StableTypes implements Surface {
   *#propertiesOf(type: ts.Type): Generator<Member> {
     for (const property of type.getProperties()) {
       const declaration = property.declarations?.[0]
-      // The properties of `Record<'a' | 'b', T>` have no declaration.
-      const isInherited = declaration !== undefined && !this.#isOurs(declaration)
+      // The properties of `Record<'a' | 'b', T>` have no declaration. In an interface, that of the interface counts.
+      const origin = declaration ?? (type.isClassOrInterface() ? type.symbol.declarations?.[0] : undefined)
+      const isInherited = origin !== undefined && !this.#isOurs(origin)
       const isHidden = /^([~#]|__#|prototype$)/.test(property.name)
       if (isInherited || isHidden || isMarked(property)) continue
       // The compiler calls `[Symbol.asyncDispose]` something like `__@asyncDispose@12`.

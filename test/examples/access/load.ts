@@ -49,11 +49,6 @@ const STAND_INS: Readonly<Record<string, string>> = {
     const httpHandler = ({ authenticate }) => Object.assign(recording, { authenticate })
     export const createApp = async () => ({ httpHandler })`,
   express: 'export default () => ({ use() {}, listen() {} })',
-  // The checkout has the last version of the AI SDK that runs on Node 20. With it, the template `chat` fails every answer.
-  ai: `
-    export * from '${REAL}ai'
-    export { APICallError as StreamProviderError } from '${REAL}ai'
-    export const toUIMessageStream = undefined`,
   // The test of the template `auction` covers the real library. Here it only has to find no session for a stranger.
   'better-auth/minimal': 'export const betterAuth = () => ({ api: { getSession: async () => null } })',
   'better-auth/adapters': 'export const createAdapterFactory = () => null',

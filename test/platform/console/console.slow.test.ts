@@ -612,7 +612,7 @@ it('the Data page lists string and tuple keys across pages, without the internal
   await cluster.db.batch(upTo(60).map((n) => ({ put: `text-${n}`, value: n })))
   await cluster.db.put(['user', 42, 'cart'], [])
   let pages = ''
-  for (let path: string | undefined = '/data'; path !== undefined; ) {
+  for (let path: string | undefined = '/data'; path !== undefined;) {
     const page: string = await (await fetch(running.url + path)).text()
     pages += page.replaceAll('&quot;', '"')
     path = /href="([^"]*)">More keys/.exec(page)?.[1]

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { Version } from '../../../src/common/base/ids.js'
 import { BackupCatalog, type BackupInfo, backupId, parseFileName } from '../../../src/server/backup/catalog.js'
@@ -28,8 +28,8 @@ function isCovered(all: readonly BackupInfo[], version: number): boolean {
   return hasSnapshot(version) || (isChange && isCovered(all, version - 1))
 }
 
-it('the catalog finds exactly the restorable versions of any set of backups, with a gapless plan for each', () => {
-  fc.assert(
+it('the catalog finds exactly the restorable versions of any set of backups, with a gapless plan for each', async () => {
+  await fc.assert(
     fc.property(backupSets, (all) => {
       const catalog = new BackupCatalog(all.map((each) => parseFileName(`${backupId(each)}.json`)!))
       const covered = VERSIONS.filter((version) => catalog.covers(version))
@@ -45,8 +45,8 @@ it('the catalog finds exactly the restorable versions of any set of backups, wit
   )
 })
 
-it('pruning keeps all later versions restorable, and orphans no snapshot even if interrupted', () => {
-  fc.assert(
+it('pruning keeps all later versions restorable, and orphans no snapshot even if interrupted', async () => {
+  await fc.assert(
     fc.property(backupSets, fc.constantFrom(...VERSIONS), (all, from) => {
       const catalog = new BackupCatalog(all)
       const obsolete = catalog.obsoleteAt(from)

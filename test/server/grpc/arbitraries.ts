@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Descriptor, NodeInfo } from '../../../src/common/base/descriptor.js'
 import { errorCodes } from '../../../src/common/base/errors.js'
 import type { ClusterId, IncarnationId, Key, SessionId, Version } from '../../../src/common/base/ids.js'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { INITIAL_ACCEPTOR_STATE } from '../../../src/common/base/acceptor.js'
 import type { Generation, RangeId, Version } from '../../../src/common/base/ids.js'
@@ -63,8 +63,8 @@ const one = (frames: Buffer[]): Buffer => {
 }
 
 describe('our codecs agree with protobufjs', () => {
-  test('requests', () => {
-    fc.assert(
+  test('requests', async () => {
+    await fc.assert(
       fc.property(fc.array(request, { minLength: 1, maxLength: 5 }), (requests) => {
         const frame = one(encodeRequests(requests))
         for (const bytes of [frame, viaProtobufjs('holdfast.v1.Stream', 'Connect', 'request', frame)]) {
@@ -77,8 +77,8 @@ describe('our codecs agree with protobufjs', () => {
     )
   })
 
-  test('replies', () => {
-    fc.assert(
+  test('replies', async () => {
+    await fc.assert(
       fc.property(fc.array(reply, { minLength: 1, maxLength: 5 }), (replies) => {
         const frame = one(encodeReplies(replies))
         for (const bytes of [frame, viaProtobufjs('holdfast.v1.Stream', 'Connect', 'response', frame)]) {
@@ -89,8 +89,8 @@ describe('our codecs agree with protobufjs', () => {
     )
   })
 
-  test('messages between nodes', () => {
-    fc.assert(
+  test('messages between nodes', async () => {
+    await fc.assert(
       fc.property(fc.array(peerMessage, { minLength: 1, maxLength: 5 }), fc.maxSafeNat(), (messages, wallMs) => {
         const frame = one(encodePeerMessages(messages, { wallMs, batch: Math.floor(wallMs / 2) }))
         for (const bytes of [frame, viaProtobufjs('holdfast.peer.v1.Peer', 'Session', 'request', frame)]) {
@@ -101,7 +101,7 @@ describe('our codecs agree with protobufjs', () => {
     )
   })
 
-  test('hellos, pings and cancellations', () => {
+  test('hellos, pings and cancellations', async () => {
     const ping = viaProtobufjs('holdfast.v1.Stream', 'Connect', 'request', encodePing(0))
     expect(decodeClientFrame(ping).ping).toBe(0)
     const cancelled = viaProtobufjs('holdfast.v1.Stream', 'Connect', 'request', encodeCancelled([1, 300, 2 ** 32 - 1]))
@@ -113,7 +113,7 @@ describe('our codecs agree with protobufjs', () => {
       encodePeerPing({ wallMs: 123.9, batch: 2 ** 53 - 1 }, { isPadded: true }),
     )
     expect(decodePeerFrame(peerPing, INCARNATION)).toEqual({ wallMs: 123, batch: 2 ** 53 - 1, messages: [] })
-    fc.assert(
+    await fc.assert(
       fc.property(cluster, node, fc.integer({ min: 1, max: 2 ** 53 - 1 }), (id, info, number) => {
         const hello: ServerHello = { cluster: id, node: info.node, nodes: [info], version: number as Version }
         const server = viaProtobufjs('holdfast.v1.Stream', 'Connect', 'response', encodeHello(hello))
@@ -144,8 +144,8 @@ describe('our codecs agree with protobufjs', () => {
     )
   })
 
-  test('init, join, bootstrap and identify', () => {
-    fc.assert(
+  test('init, join, bootstrap and identify', async () => {
+    await fc.assert(
       fc.property(cluster, node, descriptor, fc.boolean(), (id, info, range, isMember) => {
         const { clientAddress, peerAddress, pid } = info
         const join = { token: 'tøken', clientAddress, peerAddress, pid }
@@ -203,7 +203,7 @@ describe('malformed input', () => {
     keys: [],
   })
 
-  test('random bytes and corrupt frames either decode or throw WireError', () => {
+  test('random bytes and corrupt frames either decode or throw WireError', async () => {
     const frames = fc.oneof(
       fc.uint8Array({ maxLength: 300 }),
       fc
@@ -229,7 +229,7 @@ describe('malformed input', () => {
         Peer.accept.response,
       ].map((codec) => (bytes: Uint8Array) => codec.read(new Reader(bytes))),
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(frames, (bytes) => {
         for (const decode of decoders) {
           try {
@@ -320,9 +320,9 @@ describe('malformed input', () => {
     ['a chunk without sequence', { type: 'snapshotChunk', sequence: 0 }, 'SnapshotChunk.sequence is 0'],
     ['a snapshot at index 0', { type: 'snapshotOffer', index: 0 }, 'SnapshotOffer.index is 0'],
     ['a snapshot at term 0', { type: 'snapshotOffer', entryTerm: 0 }, 'SnapshotOffer.entry_term is 0'],
-  ])('%s is rejected', (_, overrides, expected) => {
+  ])('%s is rejected', async (_, overrides, expected) => {
     const entry = { index: 4, term: 1, timestamp: 1, kind: 'noop', payload: new Uint8Array() }
-    const [range] = fc.sample(descriptor, { seed: 1, numRuns: 1 })
+    const [range] = await fc.sample(descriptor, { seed: 1, numRuns: 1 })
     const about = { range: 1, replica: 2, from: 1, to: 2, descriptor: range, nonce: null }
     const bookkeeping = {
       descriptor: range,

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { PassThrough, Readable } from 'node:stream'
 import { setImmediate as nextTick } from 'node:timers/promises'
 import grpc from '@grpc/grpc-js'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { limits } from '../../../src/common/base/limits.js'
 import { readDirectly, withMessagePrefix } from '../../../src/common/grpc/direct-messages.js'
@@ -25,10 +25,10 @@ function fakeCall() {
 const prefixed = (message: Buffer): Buffer => withMessagePrefix([message], message.length)
 
 describe('reading directly', () => {
-  it('finds the same messages however the stream is cut into chunks', () => {
+  it('finds the same messages however the stream is cut into chunks', async () => {
     const message = fc.uint8Array({ maxLength: 20 }).map((bytes) => Buffer.from(bytes))
     const chunkSizes = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(message), chunkSizes, (sent, sizes) => {
         const { stream, messages } = fakeCall()
         let rest = Buffer.concat(sent.map(prefixed))

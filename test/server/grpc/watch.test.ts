@@ -20,7 +20,7 @@ test('a Watch caller that stops reading pauses the source, misses nothing later,
     unary: {
       async *watch({ cursor }) {
         try {
-          for (produced = Number(cursor ?? 0); ; ) {
+          for (produced = Number(cursor ?? 0); ;) {
             yield { changes: [change], cursor: String(++produced), snapshot: false }
           }
         } finally {

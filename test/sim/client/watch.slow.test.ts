@@ -226,7 +226,7 @@ describe('a watcher', () => {
     await cluster.run(() => db.delete('a'))
     const watcher = watch()
     let from = ''
-    for (const untilMs = cluster.nowMs + 15_000; cluster.nowMs < untilMs; ) from = (await watcher.next()).cursor
+    for (const untilMs = cluster.nowMs + 15_000; cluster.nowMs < untilMs;) from = (await watcher.next()).cursor
     await cluster.runFor(15_000)
     await put(2, 'a')
     expect(await watch({ from }).take(1)).toEqual([['a=2']])

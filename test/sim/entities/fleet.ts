@@ -109,7 +109,7 @@ export class Fleet {
     const deployAtMs = world.cluster.nowMs + this.#random.between(0, store.healedMs / 2)
     if (isLong) world.spawn(this.#pauseLong(this.#members.pop()!))
     this.injectHostFaults()
-    for (let isDeployDue = deploys; ; ) {
+    for (let isDeployDue = deploys; ;) {
       const pauseMs = this.#random.between(0, store.healedMs / 2)
       if (world.cluster.nowMs + pauseMs >= this.#untilMs) return
       await world.sleep(pauseMs)

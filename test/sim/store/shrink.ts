@@ -83,7 +83,7 @@ class Shrinker {
   /** Tries to remove halves, then quarters, and so on down to single faults. */
   async #dropFaults(): Promise<void> {
     for (let size = this.best.faults.length; size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-      for (let index = 0; index < this.best.faults.length; ) {
+      for (let index = 0; index < this.best.faults.length;) {
         const { faults } = this.best
         const dropped = await this.#tryPlan({
           ...this.best,

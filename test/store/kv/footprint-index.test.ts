@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { keySpan, mergeSpans } from '../../../src/common/base/span.js'
 import { conflicts, type Footprint } from '../../../src/store/kv/transactions/footprint.js'
@@ -9,9 +9,9 @@ const singleKeys = ['a', 'a\0', 'b', 'c', 'd', 'e', 'f'].map((key) => keySpan(k(
 const spans = fc.subarray([...singleKeys, { start: k('b'), end: k('d\0') }], { maxLength: 2 }).map(mergeSpans)
 const footprint = fc.record({ writes: spans, reads: spans })
 
-it('finds what a linear search finds', () => {
+it('finds what a linear search finds', async () => {
   const items = fc.array(fc.record({ footprint, isDeleted: fc.boolean(), isMatch: fc.boolean() }), { minLength: 20 })
-  fc.assert(
+  await fc.assert(
     fc.property(items, footprint, fc.nat(20), (all, wanted, position) => {
       const index = new FootprintIndex<(typeof all)[number]>()
       for (const item of all) index.add(item, item.footprint)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { decodeValue, encodeValue } from '../../../src/client/data/values.js'
 import type { Codec } from '../../../src/common/protocol/codecs.js'
@@ -32,8 +32,8 @@ describe('an increment', () => {
     expect(records.map(({ value, codec }) => decodeValue(value!, codec))).toEqual([5, -2, 1])
   })
 
-  it('is exact over all safe integers, and stores the same bytes as a put of the sum', () => {
-    fc.assert(
+  it('is exact over all safe integers, and stores the same bytes as a put of the sum', async () => {
+    await fc.assert(
       fc.property(
         fc.maxSafeInteger(),
         fc.maxSafeInteger(),

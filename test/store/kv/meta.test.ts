@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Descriptor, NodeInfo } from '../../../src/common/base/descriptor.js'
 import type { Generation, Key, NodeId, RangeId } from '../../../src/common/base/ids.js'
@@ -70,8 +70,8 @@ describe('keys and values of the meta range', () => {
     unit: fc.nat(255).map((byte) => String.fromCharCode(byte)),
   }) as fc.Arbitrary<unknown> as fc.Arbitrary<Key>
 
-  test('descriptors sort by end key, with the open end last, and all within their span', () => {
-    fc.assert(
+  test('descriptors sort by end key, with the open end last, and all within their span', async () => {
+    await fc.assert(
       fc.property(keys, keys, (a, b) => {
         expect(descriptorKey(a) < descriptorKey(b)).toBe(a < b)
         expect(descriptorKey(a) < descriptorKey(null)).toBe(true)
@@ -84,8 +84,8 @@ describe('keys and values of the meta range', () => {
     )
   })
 
-  test('values are ASCII and can be decoded, whatever bytes the keys have', () => {
-    fc.assert(
+  test('values are ASCII and can be decoded, whatever bytes the keys have', async () => {
+    await fc.assert(
       fc.property(keys, fc.option(keys, { nil: null }), fc.string({ unit: 'binary' }), (start, end, address) => {
         const one = descriptor({ span: { start, end } })
         const bytes = encodeMeta(one)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Version } from '../../../src/common/base/ids.js'
 import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
@@ -76,8 +76,8 @@ const steps = fc.array(
 )
 
 describe('session table', () => {
-  test('matches the model, also when rebuilt from the change log', () => {
-    fc.assert(
+  test('matches the model, also when rebuilt from the change log', async () => {
+    await fc.assert(
       fc.property(steps, (script) => {
         let table = new SessionTable()
         const model = new ModelTable()

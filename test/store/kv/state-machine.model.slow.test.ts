@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { ReplicaRole } from '../../../src/common/base/descriptor.js'
 import type {
@@ -283,9 +283,9 @@ function restart(harness: ModelHarness, { history, machine }: RangeUnderTest, pl
 const withoutTable = (applied: AppliedEntry) => ({ ...applied, split: applied.split?.bookkeeping ?? null })
 
 describe('RangeStateMachine', () => {
-  test('matches a simple model, and gives the same results after a restart at any point', () => {
+  test('matches a simple model, and gives the same results after a restart at any point', async () => {
     const seen = { kinds: new Set<string>(), children: 0, repeats: 0, changes: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(scripts, ({ entries, restarts }) => {
         const harness = new ModelHarness()
         for (const entry of entries) harness.run(entry)

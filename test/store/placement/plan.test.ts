@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Generation, NodeId, RangeId } from '../../../src/common/base/ids.js'
 import { describeOperation, isRepair } from '../../../src/common/base/placement.js'
@@ -94,22 +94,28 @@ const views = fc.array(anyNode, { minLength: 1, maxLength: 8 }).chain((nodes) =>
 })
 
 /** Plans random clusters until they are balanced, completing operations in random order and checking each new one. */
-function forAllRuns(check: (operation: AllocatorOperation, range: RangeView, view: ClusterView) => void): void {
-  const property = fc.property(views, fc.infiniteStream(fc.nat()), (first, picks) => {
-    let view = first
-    for (let steps = 0; ; steps++) {
-      if (steps > 20 * first.ranges.length) throw new Error('placement does not converge')
-      const started = planPlacement(view)
-      const running = [...view.running, ...started]
-      for (const operation of started) check(operation, view.ranges[operation.range - 2]!, { ...view, running })
-      if (running.length === 0) return
-      view = {
-        ...withOperationsCompleted({ ...view, running: running.splice(picks.next().value % running.length, 1) }),
-        running,
+async function forAllRuns(
+  check: (operation: AllocatorOperation, range: RangeView, view: ClusterView) => void,
+): Promise<void> {
+  const property = fc.property(
+    views,
+    fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
+    (first, picks) => {
+      let view = first
+      for (let steps = 0; ; steps++) {
+        if (steps > 20 * first.ranges.length) throw new Error('placement does not converge')
+        const started = planPlacement(view)
+        const running = [...view.running, ...started]
+        for (const operation of started) check(operation, view.ranges[operation.range - 2]!, { ...view, running })
+        if (running.length === 0) return
+        view = {
+          ...withOperationsCompleted({ ...view, running: running.splice(picks.next().value! % running.length, 1) }),
+          running,
+        }
       }
-    }
-  })
-  fc.assert(property, times(100, 17))
+    },
+  )
+  await fc.assert(property, times(100, 17))
 }
 
 /** Scores the pairs of voters that share a zone and, with less weight, a host. */
@@ -149,12 +155,12 @@ describe('planPlacement', () => {
       if (broken !== undefined) throw new Error(`${broken[0]}: ${JSON.stringify(order)}`)
     }))
 
-  it('plans nothing for a balanced cluster, in whatever order nodes and ranges are listed', () => {
+  it('plans nothing for a balanced cluster, in whatever order nodes and ranges are listed', async () => {
     const property = fc.property(views, (view) => {
       const { end } = planUntilBalanced(view)
       expect(planPlacement({ ...end, nodes: end.nodes.toReversed(), ranges: end.ranges.toReversed() })).toEqual([])
     })
-    fc.assert(property, times(100, 17))
+    await fc.assert(property, times(100, 17))
   })
 
   const planned = (view: ClusterView) =>
@@ -261,7 +267,7 @@ describe('planPlacement', () => {
     )
   })
 
-  it('leaves no range with a leader that is less preferred than a healthy voter', () => {
+  it('leaves no range with a leader that is less preferred than a healthy voter', async () => {
     const property = fc.property(views, (view) => {
       const { nodes, ranges } = planUntilBalanced(view).end
       for (const { voters, leader } of ranges) {
@@ -272,7 +278,7 @@ describe('planPlacement', () => {
         expect(healthy.filter(({ leaderRank }) => leaderRank < current.leaderRank)).toEqual([])
       }
     })
-    fc.assert(property, times(100, 17))
+    await fc.assert(property, times(100, 17))
   })
 
   it("does not move a range's only preferred voter to balance bytes", () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { IncarnationId } from '../../../src/common/base/ids.js'
 import type { Role } from '../../../src/store/raft/types.js'
@@ -373,7 +373,7 @@ test('a replica whose disk has not finished a write for an election timeout neit
   expect(raft.raft.role).toBe('preCandidate')
 })
 
-test('batched ticks have the same effect as single ticks', () => {
+test('batched ticks have the same effect as single ticks', async () => {
   const ticks = fc.integer({ min: 1, max: 9 }).map((count) => ({ ticks: count, from: 0 }))
   const heard = fc.constantFrom(2, 3).map((from) => ({ ticks: 0, from }))
   const run = (steps: readonly { ticks: number; from: number }[]) => {
@@ -399,7 +399,7 @@ test('batched ticks have the same effect as single ticks', () => {
     reportTicks()
     expect([late.raft.role, late.raft.term]).toEqual([punctual.raft.role, punctual.raft.term])
   }
-  fc.assert(fc.property(fc.array(fc.oneof(ticks, heard), { maxLength: 80 }), run), times(500, 17))
+  await fc.assert(fc.property(fc.array(fc.oneof(ticks, heard), { maxLength: 80 }), run), times(500, 17))
 })
 
 /** The message that a replica in this role waits for. */

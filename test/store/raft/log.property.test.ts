@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { type LogIndex, NO_INDEX, NO_TERM, NO_VERSION, type Term, type Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
@@ -159,8 +159,8 @@ const commands = fc.commands(
   { maxCommands: 60, size: 'max' },
 )
 
-it('a log with a small entry cache behaves like one that keeps all entries in memory', () => {
-  fc.assert(
+it('a log with a small entry cache behaves like one that keeps all entries in memory', async () => {
+  await fc.assert(
     fc.property(commands, fc.constantFrom(0, 500, 5_000), (list, tailBytesMax) => {
       fc.modelRun(() => {
         const disk: Model = { entries: [], truncated: 0, stable: 0 }

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { ReplicaId } from '../../../src/common/base/ids.js'
 import { allReplicas, isVoter, majorityValue, voteResult } from '../../../src/store/raft/quorum.js'
@@ -26,8 +26,8 @@ function someQuorum(configuration: Configuration, isIn: (id: ReplicaId) => boole
   return false
 }
 
-test('the majority value is the highest one that a quorum has reached', () => {
-  fc.assert(
+test('the majority value is the highest one that a quorum has reached', async () => {
+  await fc.assert(
     fc.property(configurations, fc.array(fc.nat(5), { minLength: 10, maxLength: 10 }), (configuration, values) => {
       const reached = (id: ReplicaId) => values[id]!
       const value = majorityValue(configuration, reached)
@@ -38,9 +38,9 @@ test('the majority value is the highest one that a quorum has reached', () => {
   )
 })
 
-test('an election is won by a quorum of grants, and lost as soon as none is possible', () => {
+test('an election is won by a quorum of grants, and lost as soon as none is possible', async () => {
   const answers = fc.array(fc.constantFrom(true, false, null), { minLength: 10, maxLength: 10 })
-  fc.assert(
+  await fc.assert(
     fc.property(configurations, answers, (configuration, answers) => {
       const votes = new Map<ReplicaId, boolean>()
       answers.forEach((answer, id) => {

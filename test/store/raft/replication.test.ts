@@ -418,7 +418,7 @@ test('committed entries are returned in bounded batches, from disk and then from
   raft.drain()
   expect(raft.raft.commit).toBe(6)
   const pieces: number[][] = []
-  for (let from = 2; from <= 6; ) {
+  for (let from = 2; from <= 6;) {
     const piece = raft.raft.committedEntries({ from: index(from), bytesMax: 2 }).map(({ index }) => index)
     pieces.push(piece)
     from += piece.length

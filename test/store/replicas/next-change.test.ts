@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type Descriptor, isJoint, type ReplicaDescriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
@@ -80,9 +80,9 @@ describe('the next membership change', () => {
     expect(change?.replacement).toEqual({ replica: 5, for: 4 })
   })
 
-  it('is always accepted, changes at most one voter, and in the end all replicas are voters again', () => {
+  it('is always accepted, changes at most one voter, and in the end all replicas are voters again', async () => {
     const arbitrary = fc.array(fc.record({ node: fc.integer({ min: 1, max: 3 }), at: fc.nat(20) }), { maxLength: 4 })
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, (wipes) => {
         let descriptor = descriptorOf(three)
         const gone = new Set<number>()

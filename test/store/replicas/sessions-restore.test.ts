@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { RangeId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
@@ -57,50 +57,54 @@ function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step>
 
 it('restoring ranges together gives the same sessions as restoring each alone, and detects corrupt and missing records', () =>
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 60, size: 'max' }), fc.infiniteStream(fc.nat()), (steps, draws) => {
-      const { ranges, records } = historyOf(steps)
-      const reads: (() => void)[] = []
-      const forEachChangeLogRecord: StateStore['forEachChangeLogRecord'] = ({ range, from, to }, each, done) =>
-        void reads.push(() => {
-          for (const record of records) {
-            if (record.range !== range || record.timestamp <= from || record.timestamp > to) continue
-            if (record.isCorrupt) return done(false)
-            if (!record.isMissing) each(record)
-          }
-          done(true)
-        })
-      const readChangeLog: StateStore['readChangeLog'] = ({ range, to, mustExist }, done) => {
-        expect(records[to - 1]).toMatchObject({ range, isMissing: true })
-        expect(mustExist?.()).toBe(true)
-        reads.push(() => done(null, false))
-      }
-      const isDamaged = ({ bookkeeping }: RangeStateMachine) =>
-        sessionChangeLog(bookkeeping).some(({ range, from, to }) =>
-          records.slice(from, to).some((record) => record.range === range && (record.isCorrupt || record.isMissing)),
-        )
-      const restore = (some: typeof ranges) => {
-        const machines = some.map(({ range, lineage, clock, threshold }) => {
-          const bookkeeping = {
-            ...placeholderBookkeeping(range),
-            lineage,
-            clock,
-            lastLogged: clock,
-            expiryThreshold: threshold,
-          }
-          return new RangeStateMachine(range, bookkeeping as never, { limits, rangeVersion: RANGE_VERSION } as never)
-        })
-        const results: unknown[] = []
-        restoreAllSessions({ forEachChangeLogRecord, readChangeLog }, machines, (incomplete) => {
-          expect(machines.map((machine) => incomplete.has(machine))).toEqual(machines.map(isDamaged))
-          results.push(...machines.map((machine) => [incomplete.has(machine), machine.sessions.dump()]))
-        })
-        while (reads.length > 0) reads.splice(draws.next().value % reads.length, 1)[0]!()
-        return results
-      }
-      const here = ranges.filter(() => draws.next().value % 4 > 0)
-      const together = restore(here)
-      expect(together).toHaveLength(here.length)
-      expect(together).toEqual(here.flatMap((range) => restore([range])))
-    }),
+    fc.property(
+      fc.array(step, { maxLength: 60, size: 'max' }),
+      fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
+      (steps, draws) => {
+        const { ranges, records } = historyOf(steps)
+        const reads: (() => void)[] = []
+        const forEachChangeLogRecord: StateStore['forEachChangeLogRecord'] = ({ range, from, to }, each, done) =>
+          void reads.push(() => {
+            for (const record of records) {
+              if (record.range !== range || record.timestamp <= from || record.timestamp > to) continue
+              if (record.isCorrupt) return done(false)
+              if (!record.isMissing) each(record)
+            }
+            done(true)
+          })
+        const readChangeLog: StateStore['readChangeLog'] = ({ range, to, mustExist }, done) => {
+          expect(records[to - 1]).toMatchObject({ range, isMissing: true })
+          expect(mustExist?.()).toBe(true)
+          reads.push(() => done(null, false))
+        }
+        const isDamaged = ({ bookkeeping }: RangeStateMachine) =>
+          sessionChangeLog(bookkeeping).some(({ range, from, to }) =>
+            records.slice(from, to).some((record) => record.range === range && (record.isCorrupt || record.isMissing)),
+          )
+        const restore = (some: typeof ranges) => {
+          const machines = some.map(({ range, lineage, clock, threshold }) => {
+            const bookkeeping = {
+              ...placeholderBookkeeping(range),
+              lineage,
+              clock,
+              lastLogged: clock,
+              expiryThreshold: threshold,
+            }
+            return new RangeStateMachine(range, bookkeeping as never, { limits, rangeVersion: RANGE_VERSION } as never)
+          })
+          const results: unknown[] = []
+          restoreAllSessions({ forEachChangeLogRecord, readChangeLog }, machines, (incomplete) => {
+            expect(machines.map((machine) => incomplete.has(machine))).toEqual(machines.map(isDamaged))
+            results.push(...machines.map((machine) => [incomplete.has(machine), machine.sessions.dump()]))
+          })
+          while (reads.length > 0) reads.splice(draws.next().value! % reads.length, 1)[0]!()
+          return results
+        }
+        const here = ranges.filter(() => draws.next().value! % 4 > 0)
+        const together = restore(here)
+        expect(together).toHaveLength(here.length)
+        expect(together).toEqual(here.flatMap((range) => restore([range])))
+      },
+    ),
     { numRuns: 300 },
   ))

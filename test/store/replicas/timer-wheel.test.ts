@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { type Schedulable, TimerWheel } from '../../../src/store/replicas/base/time/timer-wheel.js'
 import { times } from '../../support/property.js'
@@ -12,7 +12,7 @@ class Item implements Schedulable {
   }
 }
 
-it('reports for every tick whether an item is due, and returns the due ones, even if their time has changed', () => {
+it('reports for every tick whether an item is due, and returns the due ones, even if their time has changed', async () => {
   const change = fc.record({ at: fc.nat(400), item: fc.nat(5), in: fc.integer({ min: 1, max: 150 }) })
   const run = (changes: readonly { at: number; item: number; in: number }[]) => {
     const ticks = new TimerWheel<Item>()
@@ -43,7 +43,7 @@ it('reports for every tick whether an item is due, and returns the due ones, eve
     }
     expect(wrong).toEqual([])
   }
-  fc.assert(fc.property(fc.array(change, { maxLength: 200 }), run), times(300, 71))
+  await fc.assert(fc.property(fc.array(change, { maxLength: 200 }), run), times(300, 71))
 })
 
 it('take returns an item that became due after hasDue was called', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Key, SessionId, Version } from '../../../src/common/base/ids.js'
 import { codecs } from '../../../src/common/protocol/codecs.js'

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key, SessionId, Version } from '../../../src/common/base/ids.js'
 import { CorruptionError, UnknownFormatError } from '../../../src/common/protocol/log/errors.js'
@@ -29,8 +29,8 @@ function edited(commands: readonly Command[], edit: (body: Uint8Array) => void):
   return payload
 }
 
-test('commands round-trip', () => {
-  fc.assert(
+test('commands round-trip', async () => {
+  await fc.assert(
     fc.property(fc.array(anyCommand, { maxLength: 8 }), (commands) => {
       expect(plain(decodeCommands(encodeCommands(commands)))).toEqual(plain(commands))
     }),
@@ -61,8 +61,8 @@ test('a session id is written once per entry', () => {
   expect(Buffer.from(payload).toString('latin1').split(session).length - 1).toBe(1)
 })
 
-test('every flipped byte and every truncation is rejected', () => {
-  fc.assert(
+test('every flipped byte and every truncation is rejected', async () => {
+  await fc.assert(
     fc.property(
       fc.array(anyCommand, { minLength: 1, maxLength: 3 }),
       fc.nat(),
@@ -94,8 +94,8 @@ test('bytes after the last command are rejected', () => {
   expect(() => decodeCommands(edited([expiry], (body) => body.fill(0, 7, 8)))).toThrow(/trailing bytes/)
 })
 
-test('the digest is 32 bits, unsigned, and changes with every part of a record', () => {
-  fc.assert(
+test('the digest is 32 bits, unsigned, and changes with every part of a record', async () => {
+  await fc.assert(
     fc.property(anyRecord, (record) => {
       const digest = recordDigest(record)
       expect(digest >>> 0).toBe(digest)

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key, RangeId, SessionId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { CorruptionError, UnknownFormatError } from '../../../src/common/protocol/log/errors.js'
@@ -31,8 +31,8 @@ function withEdit(key: Uint8Array, value: Uint8Array, edit: (value: Buffer) => B
 
 const record: StateRecord = { key: 'a' as Key, version: 5 as Version, codec: 'json', value: Buffer.from('42') }
 
-test('a record round-trips, and an empty value differs from a tombstone', () => {
-  fc.assert(
+test('a record round-trips, and an empty value differs from a tombstone', async () => {
+  await fc.assert(
     fc.property(anyRecord, (original) => {
       const { key, value } = stored(original)
       const decoded = decodeRecordValue(key, value)
@@ -43,8 +43,8 @@ test('a record round-trips, and an empty value differs from a tombstone', () => 
   )
 })
 
-test('a flipped byte in the key or value of a record is detected', () => {
-  fc.assert(
+test('a flipped byte in the key or value of a record is detected', async () => {
+  await fc.assert(
     fc.property(anyRecord, fc.nat(), fc.integer({ min: 1, max: 255 }), (original, position, flip) => {
       const { key, value } = stored(original)
       const offset = position % (key.length + value.length)
@@ -85,8 +85,8 @@ test('unknown optional fields are skipped', () => {
   expect(Buffer.from(decoded.value!).toString()).toBe('42')
 })
 
-test('a change log record round-trips, and its encoding is deterministic', () => {
-  fc.assert(
+test('a change log record round-trips, and its encoding is deterministic', async () => {
+  await fc.assert(
     fc.property(anyChangeLogRecord, (original) => {
       const key = changeLogKey(3 as RangeId, original.timestamp)
       const bytes = encodeChangeLogRecord(key, original)
@@ -97,8 +97,8 @@ test('a change log record round-trips, and its encoding is deterministic', () =>
   )
 })
 
-test('a change log record is rejected if it has a flipped byte or is stored under another key', () => {
-  fc.assert(
+test('a change log record is rejected if it has a flipped byte or is stored under another key', async () => {
+  await fc.assert(
     fc.property(anyChangeLogRecord, fc.nat(), fc.integer({ min: 1, max: 255 }), (original, position, flip) => {
       const key = changeLogKey(3 as RangeId, original.timestamp)
       const bytes = encodeChangeLogRecord(key, original)

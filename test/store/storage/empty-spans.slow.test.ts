@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Key, StorageId, Version } from '../../../src/common/base/ids.js'
@@ -96,7 +96,7 @@ class CheckedStore {
   }
 }
 
-test('a scan that skips cached empty spans returns what a plain scan would, however writes and scans interleave', () => {
+test('a scan that skips cached empty spans returns what a plain scan would, however writes and scans interleave', async () => {
   const check = (run: ValueOf<typeof anyRun>): void => {
     const store = new CheckedStore(run)
     let scans = 0
@@ -111,5 +111,5 @@ test('a scan that skips cached empty spans returns what a plain scan would, howe
     store.steps.runAll()
     expect(store.finishedScans).toBe(scans)
   }
-  fc.assert(fc.property(anyRun, check), times(200, 17))
+  await fc.assert(fc.property(anyRun, check), times(200, 17))
 })

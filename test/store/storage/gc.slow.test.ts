@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { type LimitValues, limits } from '../../../src/common/base/limits.js'
@@ -66,7 +66,7 @@ class Fixture {
 
   collect(gcThreshold: number, checkpointVersion = gcThreshold, span: { start: Key; end: Key | null } = ALL): number {
     let deleted = 0
-    for (let start: Key | null = span.start; start !== null; ) {
+    for (let start: Key | null = span.start; start !== null;) {
       const work = {
         storage,
         span: { start, end: span.end },
@@ -171,7 +171,7 @@ describe('MVCC garbage collection', () => {
 
   test(
     'never lets a power cut change what reads at or above the GC threshold see',
-    () => {
+    async () => {
       const only = fc.record({ keys: fc.subarray([...'abc'] as Key[]) }, { requiredKeys: [] })
       const anyStep = fc.oneof(
         { weight: 6, arbitrary: fc.record({ kind: fc.constant('put' as const), key: fc.nat(2), gone: fc.boolean() }) },
@@ -185,7 +185,7 @@ describe('MVCC garbage collection', () => {
         stateReadRowsMax: fc.constantFrom(1, 2, 3, 512),
         gcPassRowsMax: fc.constantFrom(1, 4, 2_048),
       })
-      fc.assert(
+      await fc.assert(
         fc.property(fc.nat(), small, fc.array(anyStep, { minLength: 10, maxLength: 60 }), (seed, own, steps) => {
           const fixture = new Fixture(seededRandom(seed), own)
           const written: { key: string; version: number; value: string | null }[] = []
@@ -539,7 +539,7 @@ function batchFor(id: StorageId, { records, changeLogs }: StateChunk): StateBatc
 describe('a snapshot', () => {
   function read(fixture: Fixture, upTo: number, bytesMax: number): StateRecord[] {
     const all: StateRecord[] = []
-    for (let after: SnapshotPosition | null = null, more = true; more; ) {
+    for (let after: SnapshotPosition | null = null, more = true; more;) {
       const page = { storage, span: ALL, after, upTo: v(upTo), bytesMax }
       const [records, hasMore] = fixture.run<readonly [readonly StateRecord[] | null, boolean]>((done) =>
         fixture.store.readSnapshot(page, (found, cut) => done([found, cut])),

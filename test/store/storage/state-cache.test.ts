@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { StorageId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
@@ -64,7 +64,7 @@ describe('the latest-version cache', () => {
     expect(before).toEqual(stored(1, 'first'))
   })
 
-  test('never returns a stale value, whatever its size', () => {
+  test('never returns a stale value, whatever its size', async () => {
     const change = fc.record({
       storage: fc.integer({ min: 1, max: 3 }) as unknown as fc.Arbitrary<StorageId>,
       key: fc.oneof(fc.constantFrom('', 'a', 'b', 'c', 'aa', 'ab'), anyKey),
@@ -76,7 +76,7 @@ describe('the latest-version cache', () => {
         }),
       ),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 2000 }), fc.array(change, { maxLength: 200 }), (bytes, changes) => {
         const cache = cacheOf(bytes, 35)
         const model = new Map<string, { storage: StorageId; key: string; record: StoredValue | null }>()

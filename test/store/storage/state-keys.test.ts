@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { CorruptionError } from '../../../src/common/protocol/log/errors.js'
@@ -17,8 +17,8 @@ const options = { seed, numRuns: 3000 }
 const storage = 7 as StorageId
 const compare = (a: Uint8Array, b: Uint8Array): number => Math.sign(Buffer.compare(a, b))
 
-test('physical keys sort by user key, then newest version first', () => {
-  fc.assert(
+test('physical keys sort by user key, then newest version first', async () => {
+  await fc.assert(
     fc.property(anyKey, anyVersion, anyKey, anyVersion, (a, aVersion, b, bVersion) => {
       const order = a < b ? -1 : a > b ? 1 : Math.sign(bVersion - aVersion)
       expect(compare(recordKey(storage, a, aVersion), recordKey(storage, b, bVersion))).toBe(order)
@@ -35,8 +35,8 @@ test('versions of a key are not mixed with those of keys that begin with it', ()
   }
 })
 
-test('the bounds of a key include exactly its versions', () => {
-  fc.assert(
+test('the bounds of a key include exactly its versions', async () => {
+  await fc.assert(
     fc.property(anyKey, anyKey, anyVersion, (key, other, version) => {
       const place = recordKey(storage, other, version)
       const inside = compare(startOfKey(storage, key), place) <= 0 && compare(place, endOfKey(storage, key)) < 0
@@ -47,8 +47,8 @@ test('the bounds of a key include exactly its versions', () => {
   )
 })
 
-test('key and version can be decoded', () => {
-  fc.assert(
+test('key and version can be decoded', async () => {
+  await fc.assert(
     fc.property(anyKey, anyVersion, (key, version) => {
       expect(decodeRecordKey(recordKey(storage, key, version))).toEqual({ key, version })
     }),
@@ -66,8 +66,8 @@ test('storage ids sort in order, after all change logs', () => {
   expect(() => endOfStorage(0xffff_ffff as StorageId)).toThrow(/out of range/)
 })
 
-test('change log records sort by range, then timestamp', () => {
-  fc.assert(
+test('change log records sort by range, then timestamp', async () => {
+  await fc.assert(
     fc.property(anyVersion, anyVersion, anyVersion, anyVersion, (aRange, aTime, bRange, bTime) => {
       const order = Math.sign(aRange - bRange) || Math.sign(aTime - bTime)
       const a = changeLogKey(aRange as unknown as RangeId, aTime)

@@ -392,7 +392,7 @@ describe('the state store', () => {
     for (let i = 1; i <= count; i++) store.write(batchOf(name(i), i, i < count ? null : 'first'), 0)
     steps.runAll()
     const first = (at: number): (string | null | undefined)[] => {
-      for (let span: Span = ALL; ; ) {
+      for (let span: Span = ALL; ;) {
         const { rows, next } = scanned({ at, limit: 1, span })
         if (rows.length > 0 || next === null) return rows.map(text)
         span = { ...span, start: next }
@@ -422,7 +422,7 @@ describe('the state store', () => {
     const expected = Array.from({ length: 700 }, (_, i) => name(i)).filter((_, i) => i % 3 !== 1)
     for (const limit of [1, 7, 100, 300]) {
       const found: string[] = []
-      for (let start: Key | null = '' as Key; start !== null; ) {
+      for (let start: Key | null = '' as Key; start !== null;) {
         store.scan(
           {
             storage,

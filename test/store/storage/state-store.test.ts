@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Key, StorageId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
@@ -324,8 +324,8 @@ describe('the state store', () => {
     ['a cache for all records', 100_000],
   ])(
     'matches the model through writes, reads, syncs, crashes and replays (%s)',
-    (_name, cacheBytes) => {
-      fc.assert(
+    async (_name, cacheBytes) => {
+      await fc.assert(
         fc.property(fc.nat(), fc.array(anyStep, { minLength: 40, maxLength: 100 }), (seed, steps) => {
           const checker = new ModelChecker({ cacheBytes, seed })
           for (const step of steps) checker.take(step)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { simulate, startLocalCluster } from 'holdfast-server/testing'
 import { expect, test } from 'vitest'
 import { Carts } from './cart.js'
@@ -18,7 +18,7 @@ const step = fc.oneof(
 
 test('carts hold what was added, whatever happens to the nodes', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.nat(), fc.array(step, { maxLength: 12 }), async (seed, steps) => {
+    fc.property(fc.nat(), fc.array(step, { maxLength: 12 }), async (seed, steps) => {
       const cluster = simulate({ seed, nodes: 3 })
       // Two instances of the service add items concurrently. No update may be lost.
       const [one, other] = [new Carts(cluster.db), new Carts(cluster.client())]

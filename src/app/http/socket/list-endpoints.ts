@@ -82,7 +82,7 @@ class ListStream {
   /** Resolves when the request ends or the app closes. */
   async run(first: ListExtent): Promise<void> {
     try {
-      for (let extent = first; !this.#request.signal.aborted; ) {
+      for (let extent = first; !this.#request.signal.aborted;) {
         const replaced = new AbortController()
         const nextSet = this.#nextSet().finally(() => replaced.abort())
         await this.#sendChanges(extent, replaced.signal)

@@ -13,15 +13,7 @@ export type ValidOptions<Options extends AnyObject, Reserved extends string = ne
 
 /** The options that have functions, which must all be synchronous. */
 type CheckedOption =
-  | 'initialState'
-  | 'events'
-  | 'migrations'
-  | 'commands'
-  | 'timers'
-  | 'views'
-  | 'onRejected'
-  | 'presence'
-  | 'live'
+  'initialState' | 'events' | 'migrations' | 'commands' | 'timers' | 'views' | 'onRejected' | 'presence' | 'live'
 
 /** The advice for each mistake in the `Value` of the option `Name`. */
 type MistakesIn<Value, Name extends string, Reserved extends string> =

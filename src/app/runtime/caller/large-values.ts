@@ -75,7 +75,7 @@ export async function completeResult(context: AppContext, run: RunAddress, first
   const bytes = new Uint8Array(size)
   const fetch = (offset: number) => context.requests.query({ op: 'result', ...run, offset }, context.timeoutMs).promise
   bytes.set(firstChunk)
-  for (let offset = firstChunk.length; offset < size; ) {
+  for (let offset = firstChunk.length; offset < size;) {
     const reply = await fetch(offset)
     // A restart may have changed the result meanwhile.
     if (!isLargeValue(reply)) return reply

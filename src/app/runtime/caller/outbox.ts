@@ -38,7 +38,7 @@ export async function discardOutbox(
   }
   const doubt = `some messages from ${type}/${id} to ${options.to} may have been discarded`
   // Each request discards a limited number. The revision in it protects the messages that are sent from now on.
-  for (let total = 0; ; ) {
+  for (let total = 0; ;) {
     const count = (await requestRepair(context, request, doubt)) as number
     if (count === 0) return total
     total += count

@@ -6,8 +6,7 @@ import type { FeedEntry, ViewUpdate } from '../base/messages.js'
 
 /** The value of a view at one position. `notFound` stands in for it while the entity does not exist. */
 type ViewResult =
-  | { readonly value: unknown; readonly notFound?: undefined }
-  | { readonly value: undefined; readonly notFound: true }
+  { readonly value: unknown; readonly notFound?: undefined } | { readonly value: undefined; readonly notFound: true }
 
 /**
  * The entries from a watcher's value of a view to the newest one. Watchers with the same value share one `ViewChange`,

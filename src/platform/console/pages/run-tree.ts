@@ -75,7 +75,7 @@ export async function findRunsById(
   const searchShard = async (shard: ShardKey, prefix: string) => {
     const end = keys.entity({ shard, id: `${prefix}\u{10ffff}` })
     // A run has many rows, so each scan takes one and the next skips the others. Numbers sort after its revisions.
-    for (let start = keys.entity({ shard, id: prefix }); found.length <= PAGE_ROWS; ) {
+    for (let start = keys.entity({ shard, id: prefix }); found.length <= PAGE_ROWS;) {
       let id: string | undefined
       for await (const { key } of db.scan({ start, end, limit: 1, keysOnly: true })) id = parseLogKey(key).id
       if (id === undefined) return
@@ -122,7 +122,7 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
     first: readonly RunName[],
     relativesOf: (node: TreeNode) => RunName[] | Promise<RunName[]>,
   ) => {
-    for (let next = first; next.length > 0; ) {
+    for (let next = first; next.length > 0;) {
       const loaded = (await Promise.all(next.map(load))).flat()
       for (const node of loaded) nodes.set(runPathOf(node), node)
       next = (await Promise.all(loaded.map(relativesOf))).flat().slice(0, Math.max(0, RUNS_MAX - nodes.size))

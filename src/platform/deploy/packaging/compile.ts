@@ -152,8 +152,8 @@ export class Compiler {
       platform: 'node',
       makeAbsoluteExternalsRelative: false,
       transform: {
-        // Runners may have an older Node.js than the machine that deploys.
-        target: 'node20.19',
+        // The oldest Node.js that a runner can have. The machine that deploys may have a later one.
+        target: 'node26',
         define: { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
       },
       plugins: [...plugins, translateMainCheck(file), this.#imports(file), rawText(this.#onFile), this.#recordInlined],

@@ -28,7 +28,7 @@ export function anyOverlap(a: readonly Span[], b: readonly Span[]): boolean {
   if (a.length > b.length) return anyOverlap(b, a)
   for (const { start, end } of a) {
     let low = 0
-    for (let high = b.length; low < high; ) {
+    for (let high = b.length; low < high;) {
       const middle = (low + high) >>> 1
       if (isBefore(start, b[middle]!.end)) high = middle
       else low = middle + 1

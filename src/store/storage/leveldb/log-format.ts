@@ -28,7 +28,7 @@ export type LogFileItem =
  */
 export function* readLogFile(file: Uint8Array, from = 0): Generator<LogFileItem> {
   let fragments: Uint8Array[] | null = null
-  for (let offset = from; offset < file.length; ) {
+  for (let offset = from; offset < file.length;) {
     const blockEnd = Math.min(file.length, offset - (offset % BLOCK_BYTES) + BLOCK_BYTES)
     if (BLOCK_BYTES - (offset % BLOCK_BYTES) < HEADER_BYTES) {
       offset = blockEnd
@@ -67,7 +67,7 @@ export function* readLogFile(file: Uint8Array, from = 0): Generator<LogFileItem>
 /** Corrects, in place, every fragment whose checksum is wrong because of one flipped bit. Returns whether there was any. */
 export function correctBitFlips(file: Uint8Array): boolean {
   let isCorrected = false
-  for (let offset = 0; offset + HEADER_BYTES <= file.length; ) {
+  for (let offset = 0; offset + HEADER_BYTES <= file.length;) {
     const blockEnd = Math.min(file.length, offset - (offset % BLOCK_BYTES) + BLOCK_BYTES)
     if (offset + HEADER_BYTES > blockEnd) {
       offset = blockEnd

@@ -180,7 +180,7 @@ class ManifestReplay {
 
   /** Applies the edits from `end` to the end of the file. Throws CorruptionError. */
   async catchUp(directory: string): Promise<void> {
-    for (let bytes = CHUNK_BYTES; ; ) {
+    for (let bytes = CHUNK_BYTES; ;) {
       const start = this.#blockStart
       const chunk = await unlessMissing(readChunk(join(directory, this.name), start, bytes))
       if (chunk === null) throw new CorruptionError(`CURRENT names ${this.name}, which does not exist`)

@@ -115,7 +115,7 @@ function handlesOf(file: Buffer): readonly BlockHandle[] | null {
 
 /** Without an index, finds consecutive blocks by their checksums, up to the first corrupt one. */
 async function* searchBlocks(file: Buffer, slice: TimeSlice): AsyncGenerator<BlockHandle> {
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const end = await findBlockEnd(file, offset, slice)
     if (end === null) return
     yield { offset, size: end - offset - 1 }

@@ -70,7 +70,7 @@ export function* entriesOf(block: Uint8Array): Generator<BlockEntry> {
   // The entries end where the list of restart points begins.
   const end = block.length - 4 - 4 * readUint32(block, block.length - 4)
   let previousKey: Uint8Array = new Uint8Array()
-  for (let offset = 0; offset < end; ) {
+  for (let offset = 0; offset < end;) {
     const shared = readVarint(block, offset)
     const unshared = readVarint(block, shared.end)
     const { value: length, end: keyAt } = readVarint(block, unshared.end)

@@ -101,7 +101,7 @@ export class GapIndex {
     const end = reverse ? span.start : (span.end ?? MAX_KEY)
     let key = reverse ? (span.end ?? MAX_KEY) : span.start
     const gaps = this.#db.gaps.map((gap) => userKeysOf(gap, storage))
-    for (let isInGap = true; isInGap && key !== end; ) {
+    for (let isInGap = true; isInGap && key !== end;) {
       const gap = gaps.find(({ first, afterLast }) =>
         reverse ? first < key && key <= afterLast : first <= key && key < afterLast,
       )

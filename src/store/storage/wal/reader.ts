@@ -39,7 +39,7 @@ export class RangeReader implements LogReader {
   entries(bounds: { from: LogIndex; to: LogIndex; bytesMax: number }): readonly Entry[] {
     const located = this.#find(bounds)
     const entries: Entry[] = []
-    for (let index = 0; index < located.length; ) {
+    for (let index = 0; index < located.length;) {
       const end = this.#endOfRun(located, index)
       this.#read(located.slice(index, end), entries)
       index = end

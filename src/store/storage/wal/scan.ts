@@ -71,7 +71,7 @@ export class WalScanner {
     const image = new SegmentReader({ segment: sequence, path, file, chunkBytes: this.#chunkBytes })
     let segment: Segment = { sequence, path, file, bytes: file.size }
     this.segments.push(segment)
-    for (let at = 0; at === 0 || fitsAnotherBatch(segment.bytes, at); ) {
+    for (let at = 0; at === 0 || fitsAnotherBatch(segment.bytes, at);) {
       this.#read(image, at)
       const batch = inspectBatch(image, at)
       if (batch.kind === 'invalid') return this.#onInvalidBatch(image, batch)

@@ -63,7 +63,7 @@ function batchesOf(files: MemoryFiles): LocatedBatch[] {
     if (segment === null) continue
     const bytes = files.contents(path)
     const image = { segment, path, bytes, view: dataView(bytes), end: bytes.length, unreadable: [] }
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const batch = inspectBatch(image, at)
       if (batch.kind === 'invalid') break
       batches.push({ image, at, batch })

@@ -67,7 +67,7 @@ export interface HostFaultOptions {
 export function scheduleHostFaults(hosts: SimHosts, host: SimHost, options: HostFaultOptions): void {
   const { scheduler, trace } = hosts.cluster
   const random = hosts.cluster.random.fork(`faults of ${host.endpoint}`)
-  for (let inMs = 0; ; ) {
+  for (let inMs = 0; ;) {
     inMs += random.between(0, 2 * options.gapMs)
     const kind = random.pick(options.kinds)
     const longestMs = random.pick(kind === 'deaf to nodes' ? [6_000] : [300, 2_500, 6_000])

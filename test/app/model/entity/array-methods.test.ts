@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { applyDelta } from '../../../../src/app/model/entity/delta/format.js'
 import { reduce } from '../../../../src/app/model/entity/isolation/draft.js'
@@ -69,7 +69,7 @@ describe('the array methods in a reducer', () => {
     return new Set(rows).size === rows.length && [list, other].every((all) => Object.keys(all).length === all.length)
   }
 
-  it('agree with plain JavaScript on their results, the state and the loaded state', () => {
+  it('agree with plain JavaScript on their results, the state and the loaded state', async () => {
     const agrees = (items: number[], calls: [Step, number, number][]) => {
       const create = (): Lists => ({ list: items.map(itemOf), other: [row(9)] })
       const resultsOn = (s: Lists) => calls.map(([step, n, m]) => JSON.stringify(step(s, n, m)))
@@ -84,7 +84,7 @@ describe('the array methods in a reducer', () => {
     }
     const small = fc.integer({ min: -3, max: 7 })
     const calls = fc.array(fc.tuple(fc.constantFrom(...steps), small, small))
-    fc.assert(fc.property(fc.array(small), calls, agrees), { numRuns: 1_000 })
+    await fc.assert(fc.property(fc.array(small), calls, agrees), { numRuns: 1_000 })
   })
 
   it('agree with plain JavaScript if a comparator changes the array', () => {

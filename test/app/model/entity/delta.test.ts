@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { applyDelta } from '../../../../src/app/model/entity/delta/format.js'
 import { reduce } from '../../../../src/app/model/entity/isolation/draft.js'
@@ -103,7 +103,7 @@ const otherChanges: Change[] = [
 ]
 
 describe('the delta of a reducer', () => {
-  it('turns the old state into the new one', () => {
+  it('turns the old state into the new one', async () => {
     const step = fc.tuple(fc.constantFrom(...Object.values(smallChanges), ...otherChanges), fc.nat(5))
     const reproduces = (size: number, reducers: [Change, number][][]) => {
       const state = stateOf(size)
@@ -114,7 +114,7 @@ describe('the delta of a reducer', () => {
       }
     }
     const reducers = fc.array(fc.array(step, { maxLength: 30, size: 'max' }), { maxLength: 4 })
-    fc.assert(fc.property(fc.nat(7), reducers, reproduces), { numRuns: 500, seed: 1 })
+    await fc.assert(fc.property(fc.nat(7), reducers, reproduces), { numRuns: 500, seed: 1 })
   })
 
   // This is not among the random changes, because a reducer may not store NaN once it has read a missing key.
@@ -179,7 +179,7 @@ describe('a watched state', () => {
     return edit
   }
 
-  it('reaches its watcher after any changes, and grows by at most three bytes per character of the edit', () => {
+  it('reaches its watcher after any changes, and grows by at most three bytes per character of the edit', async () => {
     const step = fc.tuple(fc.constantFrom(...Object.values(smallChanges), ...otherChanges), fc.nat(5))
     const follows = (size: number, reducers: [Change, number][][]) => {
       const state = stateOf(size)
@@ -189,7 +189,7 @@ describe('a watched state', () => {
       )
       expect(encode(state).length - encode(stateOf(size)).length).toBeLessThanOrEqual(3 * edit.length)
     }
-    fc.assert(fc.property(fc.nat(7), fc.array(fc.array(step), { maxLength: 4 }), follows))
+    await fc.assert(fc.property(fc.nat(7), fc.array(fc.array(step), { maxLength: 4 }), follows))
   })
 
   it('keeps a Buffer that a reducer changes a Buffer', () => {

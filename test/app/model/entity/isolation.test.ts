@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { cloneValue, entity } from '../../../../src/app/index.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
@@ -179,7 +179,7 @@ describe('a reducer', () => {
     return [...(value instanceof Map ? value.values() : Object.values(value))].every((inner) => isTree(inner, seen))
   }
 
-  it('behaves as on plain objects, and fails exactly if it leaves an alias', () => {
+  it('behaves as on plain objects, and fails exactly if it leaves an alias', async () => {
     const agrees = (reducers: Change[][]) => {
       const [plain, guarded] = [initialState(), initialState()]
       for (const steps of reducers) {
@@ -193,7 +193,7 @@ describe('a reducer', () => {
         expect(encode(guarded).length).toBeLessThanOrEqual(cost.addedBytes)
       }
     }
-    fc.assert(fc.property(fc.array(fc.array(fc.constantFrom(...changes))), agrees), { numRuns: 500, seed: 1 })
+    await fc.assert(fc.property(fc.array(fc.array(fc.constantFrom(...changes))), agrees), { numRuns: 500, seed: 1 })
   })
 
   it('that reads a lot causes no earlier snapshot, because a load does not run it', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { entity, type Immutable, type TickContext } from '../../../../src/app/index.js'
@@ -232,22 +232,22 @@ describe('the copies of a live state', () => {
   }))
   const bytesOf = (each: unknown) => [...encode([each])]
 
-  it('equal their source, whatever the copy before them was', () => {
+  it('equal their source, whatever the copy before them was', async () => {
     const property = (before: unknown, after: unknown) => {
       const previous = freeze([before])
       expect(bytesOf(freeze([after], previous))).toEqual(bytesOf([after]))
       expect(freeze([before], previous)).toBe(previous)
     }
-    fc.assert(fc.property(value, value, property))
+    await fc.assert(fc.property(value, value, property))
   })
 
-  it('never underestimate their encoded size', () => {
+  it('never underestimate their encoded size', async () => {
     const property = (each: unknown) => {
       const { root, bytesMax } = new WorkingCopy([each], Symbol())
       expect([...encode(root)]).toEqual(bytesOf(each))
       expect(bytesMax).toBeGreaterThanOrEqual(bytesOf(each).length)
     }
-    fc.assert(fc.property(value, property))
+    await fc.assert(fc.property(value, property))
   })
 })
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { applyEdit, reuseEqualParts } from '../../../../src/app/model/entity/patch/apply-edit.js'
 import { EditWriter, NO_EDIT } from '../../../../src/app/model/entity/patch/edit-writer.js'
@@ -38,8 +38,8 @@ describe('a patch rebuilds the new value, and leaves the old one alone', () => {
   }))
   const picks = fc.array(fc.nat(5), { maxLength: 12 })
 
-  it('for unrelated values', () => {
-    fc.assert(fc.property(value, value, expectRoundTrip), { numRuns: 500 })
+  it('for unrelated values', async () => {
+    await fc.assert(fc.property(value, value, expectRoundTrip), { numRuns: 500 })
   })
 
   it.each([
@@ -48,16 +48,16 @@ describe('a patch rebuilds the new value, and leaves the old one alone', () => {
     ['objects', (entries: [string, unknown][]) => Object.fromEntries(entries)],
     ['maps', (entries: [string, unknown][]) => new Map(entries)],
     ['sets', (entries: [string, unknown][]) => new Set(entries.map(([, part]) => part))],
-  ])('for %s that share some parts', (_kind, build) => {
+  ])('for %s that share some parts', async (_kind, build) => {
     const parts = fc.array(fc.tuple(name, value), { minLength: 6, maxLength: 6 })
     const property = fc.property(parts, picks, picks, (pool, first, second) => {
       const pick = (chosen: number[]) => build([['large', 'x'.repeat(9_000)], ...chosen.map((at) => pool[at]!)])
       expectRoundTrip(pick(first), structuredClone(pick(second)))
     })
-    fc.assert(property, { numRuns: 200 })
+    await fc.assert(property, { numRuns: 200 })
   })
 
-  it('for texts and bytes that are overwritten in scattered places', () => {
+  it('for texts and bytes that are overwritten in scattered places', async () => {
     const writes = fc.array(fc.tuple(fc.nat(1_999), fc.constantFrom('😁', '🨀', 'ab')), { maxLength: 30 })
     const property = fc.property(writes, (cells) => {
       const before = Array(2_000).fill('😀')
@@ -65,19 +65,19 @@ describe('a patch rebuilds the new value, and leaves the old one alone', () => {
       expectRoundTrip(texts[0], texts[1])
       expectRoundTrip(new TextEncoder().encode(texts[0]), new TextEncoder().encode(texts[1]))
     })
-    fc.assert(property, { numRuns: 100 })
+    await fc.assert(property, { numRuns: 100 })
   })
 
-  it('for windows of a series whose values repeat', () => {
+  it('for windows of a series whose values repeat', async () => {
     const series = fc.array(fc.nat(2), { minLength: 200, maxLength: 200 })
     const window = fc.tuple(fc.nat(40), fc.integer({ min: 100, max: 200 }))
     const property = fc.property(series, window, window, (values, first, second) =>
       expectRoundTrip(values.slice(...first), values.slice(...second)),
     )
-    fc.assert(property, { numRuns: 50 })
+    await fc.assert(property, { numRuns: 50 })
   })
 
-  it('for texts with surrogate pairs', () => {
+  it('for texts with surrogate pairs', async () => {
     const words = [
       '😀',
       '😁',
@@ -90,7 +90,7 @@ describe('a patch rebuilds the new value, and leaves the old one alone', () => {
       ),
     ]
     const text = picks.map((chosen) => chosen.map((at) => words[at]).join(''))
-    fc.assert(fc.property(text, text, expectRoundTrip), { numRuns: 500 })
+    await fc.assert(fc.property(text, text, expectRoundTrip), { numRuns: 500 })
   })
 })
 

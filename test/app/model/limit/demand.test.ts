@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { Priority } from '../../../../src/app/index.js'
 import { stricterDemandOf } from '../../../../src/app/model/limit/demand.js'
@@ -41,18 +41,18 @@ function apply(state: LimiterState, operation: Operation, name: string): void {
   else reducers.withdrawn(state, front[operation.withdraws % front.length]!)
 }
 
-it('the summary of a queue says exactly which limits all its waiters need', () => {
+it('the summary of a queue says exactly which limits all its waiters need', async () => {
   const property = fc.property(fc.array(fc.oneof(arrival, arrival, service), { size: 'medium' }), (operations) => {
     for (const { summarized, actual } of sharedLimitsAfter(operations)) expect(summarized).toEqual(actual)
   })
-  fc.assert(property)
+  await fc.assert(property)
 })
 
-it('after withdrawals, the summary never claims that a waiter needs a limit that it does not', () => {
+it('after withdrawals, the summary never claims that a waiter needs a limit that it does not', async () => {
   const operation = fc.oneof(arrival, arrival, service, withdrawal)
   const property = fc.property(fc.array(operation, { size: 'medium' }), (operations) => {
     for (const { summarized, actual } of sharedLimitsAfter(operations))
       expect(actual).toEqual(expect.arrayContaining([...summarized]))
   })
-  fc.assert(property)
+  await fc.assert(property)
 })

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { graph, limit, type Priority, task } from '../../../../src/app/index.js'
 import type { Outcome } from '../../../../src/app/model/entity/calls/outcome.js'
@@ -89,7 +89,7 @@ describe('a limiter', () => {
     { weight: 2, arbitrary: fc.constant('refill' as const) },
   )
 
-  it('grants like one sorted list, however its refills interleave with requests', () => {
+  it('grants like one sorted list, however its refills interleave with requests', async () => {
     const property = fc.property(fc.array(operation, { maxLength: 60, size: 'max' }), (operations) => {
       const limiter = new TestLimiter()
       const expected: Waiter[] = []
@@ -112,7 +112,7 @@ describe('a limiter', () => {
         if (expected.length > limiter.state.queue.front.length) expect(limiter.state.queue.overflowFrom).not.toBeNull()
       }
     })
-    fc.assert(property)
+    await fc.assert(property)
   })
 
   it('gives a repeated request the same answer', () => {

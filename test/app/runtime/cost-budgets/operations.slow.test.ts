@@ -25,7 +25,7 @@ const ADVICE =
   'if the change is intended, run UPDATE_DOCS=1 npm test -- test/app/runtime/cost-budgets, and justify any rise in the commit message'
 
 it.for(Object.keys(OPERATIONS))('stays near its budget: %s', async (operation, { skip }) => {
-  const { node } = process.versions
+  const [node] = process.versions.node.split('.')
   skip(node !== PINNED_NODE, `the budgets hold for Node ${PINNED_NODE}, as in .node-version, but this is ${node}`)
   const cost = await measure(operation)
   if (process.env.UPDATE_DOCS === '1') writeFileSync(PAGE, withBudget(readFileSync(PAGE, 'utf8'), operation, cost))

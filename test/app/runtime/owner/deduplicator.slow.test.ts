@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { times } from '../../../support/property.js'
 import { type CallKind, ModelOwner } from './deduplicator-model.js'
@@ -62,7 +62,7 @@ describe('under failovers, trimming, erasure and overlapping attempts', () => {
     },
   ])('$what runs at most once, and is too old only if its history is gone', async ({ kinds, verdicts }) => {
     const seen = new Set<string>()
-    const property = fc.asyncProperty(actionsFor(kinds), async (actions) => {
+    const property = fc.property(actionsFor(kinds), async (actions) => {
       const owner = new ModelOwner()
       for (const action of actions) await action(owner)
       await drain(owner)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { expect, it } from 'vitest'
 import { encode } from '../../../../src/app/model/entity/values/values.js'
@@ -9,8 +9,8 @@ import { errorOf, scenario, take, upTo } from '../entities/fixtures.js'
 const kinds = { withDate: true, withBigInt: false, stringUnit: 'grapheme', key: fc.constantFrom('a', 'ä', '') } as const
 const leaves = [new Uint8Array(300), new Uint8Array(70_000), 'x'.repeat(70_000), 2n ** 63n, -0, upTo(70_000)]
 
-it('isSafeMsgpack accepts every storable value, and rejects it when truncated', () => {
-  fc.assert(
+it('isSafeMsgpack accepts every storable value, and rejects it when truncated', async () => {
+  await fc.assert(
     fc.property(fc.anything(kinds), fc.constantFrom(...leaves), (value, leaf) => {
       const bytes = encode([value, leaf, 'end'])
       expect([isSafeMsgpack(bytes, 'value'), isSafeMsgpack(bytes.subarray(0, -1), 'value')]).toEqual([true, false])

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { WorkflowContext } from '../../../../src/app/index.js'
 import type { JournalOutcome, JournalTurn } from '../../../../src/app/model/workflow/api/types.js'
@@ -122,11 +122,11 @@ async function runPlainly(root: Program, turns: readonly JournalTurn[]) {
 }
 
 describe('an execution', () => {
-  const choices = fc.infiniteStream(fc.nat(1_000))
+  const choices = fc.iterator(fc.nat(1_000), { minLength: Number.POSITIVE_INFINITY })
 
   it('agrees with one call on plain promises, however often it is replayed and in whatever order its steps end', () =>
     fc.assert(
-      fc.asyncProperty(program, choices, async (root, stream) => {
+      fc.property(program, choices, async (root, stream) => {
         const { turns, result } = await runDurably(root, stream)
         const asked = turns.map(({ steps }) => steps.map(({ name }) => name))
         expect({ asked, result }).toEqual(await runPlainly(root, turns))
@@ -135,10 +135,10 @@ describe('an execution', () => {
 
   it('diverges from any journal in which one step has another name', () =>
     fc.assert(
-      fc.asyncProperty(program, choices, async (root, stream) => {
+      fc.property(program, choices, async (root, stream) => {
         const { turns } = await runDurably(root, stream)
         const steps = turns.flatMap((turn) => turn.steps)
-        Object.assign(steps[stream.next().value % steps.length]!, { name: 'renamed' })
+        Object.assign(steps[stream.next().value! % steps.length]!, { name: 'renamed' })
         const { fault } = await replay(callOf(root), turns, pause)
         expect(fault).toMatchObject({ type: 'diverged', error: { message: expect.stringContaining('renamed') } })
       }),
@@ -154,7 +154,7 @@ describe('an execution', () => {
       }
     }
     const execution = new Execution({ ...callOf({ type: 'step', fails: false }), handler })
-    for (let turn = await execution.takeTurn(0); execution.fault === null; )
+    for (let turn = await execution.takeTurn(0); execution.fault === null;)
       turn = await execution.takeTurn(0, { step: turn.steps[0]!.name, bytes: 0 })
     expect([steps, advisedAfter]).toEqual([10_000, 5_000])
     expect(execution.fault.error).toMatchObject({

@@ -35,7 +35,7 @@ describe('signals', () => {
       'Promise.race',
       async (ctx) => {
         const items: unknown[] = []
-        for (const paid = ctx.waitForSignal('pay'); ; ) {
+        for (const paid = ctx.waitForSignal('pay'); ;) {
           const item = await Promise.race([paid, ctx.waitForSignal('add')])
           if (item === undefined) return items
           items.push(item)

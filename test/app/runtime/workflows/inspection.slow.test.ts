@@ -22,7 +22,7 @@ it.each([1, 7])('the pages of a function list each step once and in order, with 
       await descriptionWhen(cluster, await app.start(order, undefined, { id: 'a' }), hasStep('paid'))
       const run = await readRun(cluster.db, key)
       const pages: string[][] = []
-      for (let end = Number.POSITIVE_INFINITY; end > 0; ) {
+      for (let end = Number.POSITIVE_INFINITY; end > 0;) {
         const { steps, from } = await readStepPage(
           cluster.db,
           { key, run, description: describeRun('order', 'a', run) },

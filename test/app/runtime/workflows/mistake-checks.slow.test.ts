@@ -16,7 +16,6 @@ import { descriptionWhen, hasStep, withHost } from './fixtures.js'
 type Handler = (ctx: WorkflowContext) => Promise<unknown>
 
 const ONE_SHARD = { shards: 1 }
-const IS_NODE_24 = Number.parseInt(process.versions.node, 10) >= 24
 
 afterEach(() => void vi.restoreAllMocks())
 
@@ -106,18 +105,14 @@ describe('the check of captured variables', () => {
     expect(warnings).toEqual([expect.stringContaining('the step reply uses count,')])
   })
 
-  // Earlier versions show such a variable as undefined, so that the check can read it, and sees it change.
-  it.runIf(IS_NODE_24)(
-    'stays silent about a variable that is initialized during the step (needs Node.js 24)',
-    async () => {
-      const outcome = await outcomeOf(async (ctx) => {
-        const step = ctx.step('read', () => later)
-        const later = 'done'
-        return step
-      })
-      expect(outcome).toEqual(SILENT)
-    },
-  )
+  it('stays silent about a variable that is initialized during the step', async () => {
+    const outcome = await outcomeOf(async (ctx) => {
+      const step = ctx.step('read', () => later)
+      const later = 'done'
+      return step
+    })
+    expect(outcome).toEqual(SILENT)
+  })
 
   it.each([
     ['has a toString that throws', (body: () => string) => Object.assign(body, { toString: refuse })],

@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest'
 import { workflow } from '../../../../src/app/index.js'
 import { withHost } from './fixtures.js'
 
-// While the first step is open, the outer `text` is not initialized. The inspector of Node.js 24 refuses to read it.
+// While the first step is open, the outer `text` is not initialized. The inspector refuses to read it.
 it("a step's body may declare a variable with the name that its result gets", async () => {
   const save = vi.fn()
   const chat = workflow('chat', { shards: 1 }, async (ctx) => {

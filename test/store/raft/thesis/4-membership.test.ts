@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Version } from '../../../../src/common/base/ids.js'
 import { isValidTransition } from '../../../../src/store/raft/configurations.js'
@@ -84,7 +84,7 @@ test('4.1: only one change at a time', () => {
   expect(raft.raft.canChangeConfiguration()).toBe(true)
 })
 
-test('4.1: the majorities of a configuration and its successor always overlap', () => {
+test('4.1: the majorities of a configuration and its successor always overlap', async () => {
   const ids = fc.uniqueArray(fc.integer({ min: 1, max: 5 }).map(replica), { minLength: 1, maxLength: 4 })
   const sets = fc.record({ voters: ids, outgoing: fc.oneof(fc.constant([]), ids), learners: fc.constant([]) })
   const pairs = fc.tuple(sets, sets, fc.constantFrom('any', 'into', 'out of')).map(([current, next, kind]) => {
@@ -92,7 +92,7 @@ test('4.1: the majorities of a configuration and its successor always overlap', 
     return { current, next: kind === 'out of' ? { ...current, outgoing: [] } : next }
   })
   let followed = 0
-  fc.assert(
+  await fc.assert(
     fc.property(pairs, ({ current, next }) => {
       if (!isValidTransition(current, next)) return true
       followed += 1

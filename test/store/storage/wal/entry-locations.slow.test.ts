@@ -1,11 +1,11 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { EntryLocationTable } from '../../../../src/store/storage/wal/entry-locations.js'
 import { times } from '../../../support/property.js'
 
-it('behaves like an array with a moving start', () => {
+it('behaves like an array with a moving start', async () => {
   const step = fc.record({ kind: fc.constantFrom('push', 'push', 'push', 'first', 'last'), count: fc.nat(60) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const table = new EntryLocationTable()
       const model: { segment: number; offset: number; length: number; term: number }[] = []

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import type { Entry, HardState } from '../../../../src/store/raft/types.js'
 import type { Wal, WalItem } from '../../../../src/store/storage/types.js'
@@ -191,7 +191,7 @@ describe('the WAL, compared with a model', () => {
     'keeps acknowledged batches through restarts, kills and power cuts, and applies the others atomically or not at all',
     async () => {
       await fc.assert(
-        fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 40 }), fc.integer(), async (steps, seed) => {
+        fc.property(fc.array(step, { minLength: 1, maxLength: 40 }), fc.integer(), async (steps, seed) => {
           term = 0
           const files = memoryFiles(seed)
           const run = new Run(files, await openTestWal(files.mount(), limits))

@@ -23,7 +23,7 @@ const BLOCK_LENGTH = 512
 export function piecesOf(before: readonly unknown[], after: readonly unknown[], offset: number): Pieces {
   const finder = new ItemFinder(before)
   const pieces: Pieces = []
-  for (let at = 0; at < after.length; ) {
+  for (let at = 0; at < after.length;) {
     let longest = { from: 0, count: 0 }
     // Try two likely positions first. An item before the change has kept its distance from the start of the array, and
     // an item after the change has kept its distance from the end.

@@ -259,7 +259,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
 
   /** Redelivers an entity's dead letters in batches of doubling size, until none remain or a single commit fails. */
   async #redeliver(id: string): Promise<void> {
-    for (let size = 1; ; ) {
+    for (let size = 1; ;) {
       const deadLetters = (await this.#state()).deadLetters.find((each) => each.id === id)
       if (deadLetters === undefined) return
       const commits = await this.#shard.fetch(() => readDeadLetters(this.#shard, id, size))

@@ -95,7 +95,7 @@ async function eraseOldRounds(shard: Shard, current: NewRound): Promise<void> {
 
 /** Returns the first turn of a journal. It skips withdrawals, the entries with which a restart takes turns back. */
 async function firstTurnOf({ host }: Shard, journal: JournalId): Promise<StoredTurn | undefined> {
-  for (let index = 0; ; ) {
+  for (let index = 0; ;) {
     const entries = await host.ports.db.get<JournalEntry[]>(journalKeys.entries(journal, index))
     if (entries === undefined) return undefined
     const turn = entries.find((entry): entry is StoredTurn => !isWithdrawal(entry))

@@ -48,7 +48,7 @@ export async function readRows(
  */
 export async function countChunks(db: Holdfast, run: EntityKey, step: string, revision: number): Promise<number> {
   const { start, end: streamEnd } = outputSpan(run, [revision, 0])
-  for (let end = streamEnd, count = PAGE_ROWS; count === PAGE_ROWS; ) {
+  for (let end = streamEnd, count = PAGE_ROWS; count === PAGE_ROWS;) {
     count = 0
     for await (const { key, value } of db.scan({ start, end, limit: PAGE_ROWS, reverse: true })) {
       const last = segmentsOf(value).findLast((segment) => segment.step === step && segment.first[0] >= revision)

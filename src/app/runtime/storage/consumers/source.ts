@@ -197,7 +197,7 @@ export class SourceReader {
   /** Each page is a separate scan, so a slow handler does not hold back MVCC garbage collection. */
   async *#scanSpan(shard: ShardKey, span: KeySpan, start: ShardPosition, bound: Bound): AsyncGenerator<SourceItem[]> {
     const { db, limits } = this.#ports
-    for (let { end } = span, hasMore = true; hasMore; ) {
+    for (let { end } = span, hasMore = true; hasMore;) {
       const items: SourceItem[] = []
       let [rows, bytes] = [0, 0]
       hasMore = false

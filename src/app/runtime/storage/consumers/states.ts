@@ -118,7 +118,7 @@ async function* revisionsAt(
   // The entity being scanned. Its commits come newest first, so its revision is final at the first commit that is old
   // enough. The next page can then skip the rest of its log.
   let current = null as (LogPosition & { readonly isFinal: boolean }) | null
-  for (let rows = PAGE_ROWS; rows === PAGE_ROWS; ) {
+  for (let rows = PAGE_ROWS; rows === PAGE_ROWS;) {
     const page: LogPosition[] = []
     rows = 0
     for await (const row of db.scan({ start, end, limit: PAGE_ROWS, keysOnly: true })) {

@@ -44,7 +44,7 @@ async function* possibleSenders(db: Holdfast, stored: StoredEntityType): AsyncGe
     const end = keys.index(shard, 'timers', lastCommitAt + 1)
     // An entity's entry can move to a later time while we read, and would then appear on a second page.
     const seen = new Set<string>()
-    for (let start: RowKey | null = keys.index(shard, 'timers'); start !== null; ) {
+    for (let start: RowKey | null = keys.index(shard, 'timers'); start !== null;) {
       const page: RowKey[] = []
       for await (const { key } of db.scan({ start, end, limit: PAGE_ROWS, keysOnly: true })) page.push(key as RowKey)
       for (const id of page.map((key) => parseTimerKey(key).id)) {

@@ -252,7 +252,7 @@ export async function* searchRuns(
     candidates.splice(lastOlder + 1, 0, { run, source })
   }
   const listed = new Set<string>()
-  for (let remaining = limit; remaining > 0; ) {
+  for (let remaining = limit; remaining > 0;) {
     while (sourcesToAdvance.length > 0) await Promise.all(sourcesToAdvance.splice(-SCAN_CONCURRENCY).map(advance))
     const candidate = candidates.pop()
     if (candidate === undefined) return

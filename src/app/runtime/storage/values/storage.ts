@@ -113,7 +113,7 @@ export class ValueStorage {
   async #loadResults({ $largeValue: { key, length = 0 } }: LargeValue, scope: ValueKey): Promise<Uint8Array[]> {
     const items = new Array<Uint8Array>(Math.min(length, CHILDREN_MAX)).fill(encodeRunValue('a result', undefined))
     const references: [item: number, reference: LargeValue][] = []
-    for (let pageKey: ValueKey | null = key; pageKey !== null; ) {
+    for (let pageKey: ValueKey | null = key; pageKey !== null;) {
       const page: ResultPage = decode(await this.#read(pageKey, scope, COLLECTED_BYTES_MAX))
       for (const [item, value] of page.results) {
         if (isLargeValue(value)) references.push([item, value])

@@ -73,7 +73,7 @@ export class CapturedVariables {
       const [variable = '', ...properties] = path.split(/\??\./)
       const scope = scopes.find(({ object }) => variable in object)
       if (scope === undefined) continue
-      // Node.js 24 throws for a variable that is not initialized yet, such as the `const` that awaits this very step.
+      // The inspector throws for a variable that is not initialized yet, such as the `const` that awaits this very step.
       const parts = bestEffort(() => partsOf(properties.reduce(propertyOf, scope.object[variable])))
       if (parts !== undefined) snapshot.set(path, parts)
     }

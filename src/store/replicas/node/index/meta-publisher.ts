@@ -32,8 +32,7 @@ export interface MetaPublisherDeps {
 }
 
 export type JoinResult =
-  | { readonly kind: 'joined'; readonly node: NodeId }
-  | { readonly kind: 'redirect'; readonly leader: NodeId | null }
+  { readonly kind: 'joined'; readonly node: NodeId } | { readonly kind: 'redirect'; readonly leader: NodeId | null }
 
 /**
  * Keeps the meta range's index of range descriptors and node addresses up to date, and allocates range and node ids.

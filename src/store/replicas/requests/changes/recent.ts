@@ -104,7 +104,7 @@ function memoryOf(change: StoredChange): number {
 /** Binary search for the first item that satisfies the predicate. Returns the array's length if none does. */
 function firstWhere<T>(sorted: readonly T[], predicate: (item: T) => boolean): number {
   let low = 0
-  for (let high = sorted.length; low < high; ) {
+  for (let high = sorted.length; low < high;) {
     const middle = (low + high) >>> 1
     if (predicate(sorted[middle]!)) high = middle
     else low = middle + 1

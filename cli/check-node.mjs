@@ -1,0 +1,12 @@
+// Importing this module ends the process if its Node is too old. npm only warns about `engines`, and a runner on an
+// older Node would start, but then fail to load the releases that are compiled for it.
+import { readFileSync } from 'node:fs'
+
+const { engines } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'))
+const oldest = Number(engines.node.replace('>=', ''))
+
+if (Number.parseInt(process.versions.node, 10) < oldest) {
+  const problem = `Holdfast needs Node ${oldest} or later, but ${process.execPath} is Node ${process.versions.node}`
+  console.error(`error: ${problem}; install a later one, and put it first on the PATH`)
+  process.exit(2)
+}
