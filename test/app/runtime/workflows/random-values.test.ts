@@ -1,4 +1,4 @@
-import { randomBytes, randomInt, randomUUID } from 'node:crypto'
+import { randomBytes, randomInt, randomUUID, randomUUIDv7 } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { workflow } from '../../../../src/app/index.js'
@@ -56,6 +56,7 @@ it('diverges if new code draws another value first', async () => {
 const SOURCES: [string, () => unknown][] = [
   ['crypto.randomUUID()', () => randomUUID()],
   ['crypto.randomUUID()', () => crypto.randomUUID()],
+  ['crypto.randomUUIDv7()', () => randomUUIDv7()],
   ['crypto.randomBytes()', () => randomBytes(8)],
   ['crypto.randomInt()', () => randomInt(8)],
   ['crypto.getRandomValues()', () => crypto.getRandomValues(new Uint8Array(8))],
@@ -63,6 +64,11 @@ const SOURCES: [string, () => unknown][] = [
   ['Date.now()', () => Date.now()],
   ['new Date()', () => new Date()],
   ['performance.now()', () => performance.now()],
+  ['Temporal.Now.instant()', () => Temporal.Now.instant().toString()],
+  ['Temporal.Now.plainDateISO()', () => Temporal.Now.plainDateISO().toString()],
+  ['Temporal.Now.plainDateTimeISO()', () => Temporal.Now.plainDateTimeISO().toString()],
+  ['Temporal.Now.plainTimeISO()', () => Temporal.Now.plainTimeISO().toString()],
+  ['Temporal.Now.zonedDateTimeISO()', () => Temporal.Now.zonedDateTimeISO().toString()],
 ]
 
 expensive(it).each(SOURCES)('reports %s outside a step, although only a closure uses it', async (call, read) => {

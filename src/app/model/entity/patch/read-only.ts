@@ -11,7 +11,7 @@ function refusing(methods: readonly string[]): PropertyDescriptorMap {
   return Object.fromEntries(methods.map((name) => [name, { value: refuseChange }]))
 }
 
-const COLLECTION_METHODS = refusing(['set', 'add', 'delete', 'clear'])
+const COLLECTION_METHODS = refusing(['set', 'add', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed'])
 const DATE_FIELDS = ['FullYear', 'Month', 'Date', 'Hours', 'Minutes', 'Seconds', 'Milliseconds']
 const DATE_METHODS = refusing(['setTime', 'setYear', ...DATE_FIELDS.flatMap((name) => [`set${name}`, `setUTC${name}`])])
 
