@@ -61,7 +61,7 @@ export async function installProjects(): Promise<void> {
     project.write('package.json', JSON.stringify({ name: 'project', version: '1.0.0', type: 'module' }))
   }
   const addSdk = `./holdfast-${packageVersion()}.tgz`
-  const addServer = `--save-dev ./holdfast-server-${packageVersion()}.tgz tsx vitest@4 @types/node`
+  const addServer = `--save-dev ./holdfast-server-${packageVersion()}.tgz tsx vitest@5 @types/node`
   async function installWithNpm(): Promise<void> {
     await sdkOnly.run(`npm install ${addSdk}`)
     // The project with both packages takes the same first step, whose result is faster to copy.

@@ -27,7 +27,8 @@ export async function outputOf(program: string, ...args: string[]): Promise<stri
 
 /** Fills `rootfs` with the Debian release that the Dockerfile names, `packages`, and this machine's Node.js and npm. */
 export async function installBase(rootfs: string, packages: readonly string[] = []): Promise<void> {
-  await installDebian(rootfs, packages)
+  // The official build of Node.js needs this library, which the official image has too.
+  await installDebian(rootfs, ['libatomic1', ...packages])
   const npmCli = realpathSync(await outputOf('which', 'npm'))
   await copyNode(join(rootfs, 'usr/local/bin'))
   cpSync(dirname(dirname(npmCli)), join(rootfs, 'usr/local/lib/node_modules/npm'), { recursive: true })
@@ -77,7 +78,7 @@ async function installDebian(rootfs: string, packages: readonly string[]): Promi
     'debootstrap',
     '--variant=minbase',
     '--force-check-gpg',
-    ...(packages.length > 0 ? [`--include=${packages.join(',')}`] : []),
+    `--include=${packages.join(',')}`,
     release,
     rootfs,
     ...mirror,
