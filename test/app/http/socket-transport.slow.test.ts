@@ -126,6 +126,11 @@ describe('the gateway', () => {
       'has too many headers',
       `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${'a: b\r\n'.repeat(2_000)}${handshake}${key}\r\n`,
     ],
+    ['has half a body', `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}${key}Content-Length: 9\r\n\r\nabc`],
+    [
+      'has a malformed body',
+      `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}${key}Transfer-Encoding: chunked\r\n\r\nzz\r\n`,
+    ],
     ['asks for HTTP/2', 'GET /-/socket HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n'],
     ['is followed by reserved bits', `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}${key}\r\n\xb1\x80abcd`],
     ['is pipelined', `${ordinary}\r\nGET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}${key}\r\n`],

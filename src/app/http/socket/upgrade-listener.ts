@@ -1,38 +1,41 @@
 /** Takes some upgrades of a Node server, and leaves everything else as it was (decision 0095). */
 import type { EventEmitter } from 'node:events'
 import type { IncomingMessage } from 'node:http'
-import type { Duplex } from 'node:stream'
-import { Server as TlsServer } from 'node:tls'
 import type { UpgradeArguments } from './ws-port.js'
 
-/**
- * Offers each upgrade to `take` before any listener, and hides it from them if `take` returns true. Many listeners,
- * such as those of `ws` and socket.io, would otherwise accept or destroy a socket that is not meant for them.
- */
-export function interceptUpgrades(server: EventEmitter, take: (upgrade: UpgradeArguments) => boolean): void {
-  // Node's HTTP server adds its parser as the first listener when it is created.
-  const [parseConnection] = server.listeners(server instanceof TlsServer ? 'secureConnection' : 'connection')
-  const emit = server.emit.bind(server) as (event: string, ...args: unknown[]) => boolean
-  server.emit = (event: string, ...args: unknown[]) =>
-    (event === 'upgrade' && take(args as UpgradeArguments)) || emit(event, ...args)
-  // Without a listener, Node emits no upgrades, and serves them as ordinary requests.
-  server.on('upgrade', (...upgrade: UpgradeArguments) => {
-    // Fastify forwards the upgrades of its further addresses with the `emit` that it found when it started to listen.
-    // Those bypass the patch above, so they are offered to `take` here.
-    if (take(upgrade) || server.listenerCount('upgrade') > 1) return
-    // Nobody wants the upgrade, so serve it as an ordinary request, as Node would have without this listener.
-    const [request, socket, head] = upgrade
-    if (parseConnection === undefined) return void socket.destroy()
-    rewindWithoutUpgrade(request, socket, head)
-    parseConnection.call(server, socket)
-  })
+interface UpgradingServer extends EventEmitter {
+  /** If this returns false, Node serves the request as an ordinary one. */
+  shouldUpgradeCallback?: (request: IncomingMessage) => boolean
 }
 
-/** Puts the request back into the socket. Node has already stopped parsing, even if a body follows, as with `h2c`. */
-function rewindWithoutUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
-  const { method, url, httpVersion, rawHeaders } = request
-  const lines = [`${method} ${url} HTTP/${httpVersion}`]
-  for (let at = 0; at < rawHeaders.length; at += 2)
-    if (rawHeaders[at]!.toLowerCase() !== 'upgrade') lines.push(`${rawHeaders[at]}: ${rawHeaders[at + 1]}`)
-  socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]))
+export interface UpgradeTaker {
+  wants(request: IncomingMessage): boolean
+  take(upgrade: UpgradeArguments): void
+}
+
+/**
+ * Gives `taker` the upgrades that it wants, and hides them from all listeners. Many listeners, such as those of `ws`
+ * and socket.io, would otherwise accept or destroy a socket that is not meant for them.
+ */
+export function interceptUpgrades(server: UpgradingServer, taker: UpgradeTaker): void {
+  const offer = (upgrade: UpgradeArguments): boolean => {
+    const isWanted = taker.wants(upgrade[0])
+    if (isWanted) taker.take(upgrade)
+    return isWanted
+  }
+  const hasOtherListeners = () => server.listenerCount('upgrade') > 1
+
+  // Some clients offer `h2c` with every request. Our listener must not turn those into upgrades that nobody answers.
+  const shouldUpgrade = server.shouldUpgradeCallback?.bind(server) ?? (() => true)
+  server.shouldUpgradeCallback = (request) => taker.wants(request) || (hasOtherListeners() && shouldUpgrade(request))
+
+  const emit = server.emit.bind(server) as (event: string, ...args: unknown[]) => boolean
+  server.emit = (event: string, ...args: unknown[]) =>
+    (event === 'upgrade' && offer(args as UpgradeArguments)) || emit(event, ...args)
+
+  // Fastify forwards every upgrade of its further addresses, with the `emit` that it found when it started to listen.
+  // Those bypass both patches.
+  server.on('upgrade', (...upgrade: UpgradeArguments) => {
+    if (!offer(upgrade) && !hasOtherListeners()) upgrade[1].destroy()
+  })
 }

@@ -62,7 +62,12 @@ export class SocketUpgrades {
 
   attach(server: EventEmitter & { [ATTACHED]?: Set<SocketUpgrades> }): void {
     const attached = server[ATTACHED] ?? new Set()
-    if (server[ATTACHED] === undefined) interceptUpgrades(server, (upgrade) => take(server, [...attached], upgrade))
+    if (server[ATTACHED] === undefined) {
+      interceptUpgrades(server, {
+        wants: (request) => handlersOf(request, attached).length > 0,
+        take: (upgrade) => new PendingUpgrade(upgrade, handlersOf(upgrade[0], attached)).start(server),
+      })
+    }
     server[ATTACHED] = attached.add(this)
     this.#attachments.add(attached)
   }
@@ -113,18 +118,12 @@ export class SocketUpgrades {
   }
 }
 
-/** Starts on a handshake, unless it is for none of the handlers. */
-function take(server: EventEmitter, attached: readonly SocketUpgrades[], upgrade: UpgradeArguments): boolean {
-  const [request, socket] = upgrade
+/** Returns the handlers that a handshake may be for. Only the framework knows at which path each is mounted. */
+function handlersOf(request: IncomingMessage, attached: ReadonlySet<SocketUpgrades>): SocketUpgrades[] {
   const path = request.url!.split('?', 1)[0]!
   const isHandshake = request.method === 'GET' && request.headers.upgrade?.toLowerCase() === 'websocket'
-  // Only the framework knows at which path a handler is mounted, so several may be meant.
-  const handlers = attached.filter(({ deps }) => path.startsWith('/') && path.endsWith(deps.basePath + SOCKET_PATH))
-  if (!isHandshake || handlers.length === 0) return false
-  // Node has removed its own listener.
-  socket.on('error', () => {})
-  new PendingUpgrade(upgrade, handlers).start(server)
-  return true
+  if (!isHandshake || !path.startsWith('/')) return []
+  return [...attached].filter(({ deps }) => path.endsWith(deps.basePath + SOCKET_PATH))
 }
 
 class PendingUpgrade {
@@ -144,7 +143,9 @@ class PendingUpgrade {
   }
 
   start(server: EventEmitter): void {
-    const [request] = this.#upgrade
+    const [request, socket] = this.#upgrade
+    // Node has removed its own listener.
+    socket.on('error', () => {})
     try {
       const { protocol, token } = selectProtocol(request)
       this.#protocol = protocol
