@@ -330,12 +330,7 @@ const restrictedPackages: readonly {
     instead: 'leave it to the command line',
   },
   { pattern: /^@aws-sdk/, permittedIn: ['src/server/backup/stores/s3.ts'], instead: 'go through the BackupStore port' },
-  {
-    pattern: /^typescript$/,
-    permittedIn: ['src/platform/deploy/packaging/decorators.ts'],
-    instead: 'it is only a development dependency, of which that file imports the types',
-  },
-  { pattern: /^zod$/, permittedIn: [], instead: 'it is only a development dependency' },
+  { pattern: /^(typescript|zod)$/, permittedIn: [], instead: 'it is only a development dependency' },
 ]
 
 describe('restricted packages', () => {

@@ -7,7 +7,6 @@ import { nestSuite } from './frameworks/nest.js'
 import { nextSuite } from './frameworks/next.js'
 import { svelteKitSuite } from './frameworks/sveltekit.js'
 import { packTarballs } from './frameworks/tarballs.js'
-import { typeScript7Suite } from './frameworks/typescript.js'
 import { removeProjects } from './projects.js'
 
 beforeAll(packTarballs)
@@ -15,6 +14,5 @@ afterAll(removeProjects)
 
 describe('bundlers', bundlersSuite)
 describe('NestJS', nestSuite)
-describe('TypeScript 7', typeScript7Suite)
 describe.runIf(CHROMIUM)('the template auction', nextSuite)
 describe.runIf(CHROMIUM)('SvelteKit', svelteKitSuite)

@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { defineApp } from '../../../src/app/index.js'
 import { bundleApp } from '../../../src/platform/deploy/bundle.js'
 import { decodeIndex } from '../../../src/platform/deploy/file-index.js'
+import { Compiler } from '../../../src/platform/deploy/packaging/compile.js'
 import { expectPlatform } from '../../../src/platform/deploy/platform.js'
 import { generateSecretsKey } from '../../../src/platform/deploy/secrets.js'
 import { ProjectFolder } from '../../support/project-folder.js'
@@ -29,11 +30,6 @@ const BASE = ['app.ts', 'app.ts.mjs', 'package.json']
 describe('bundling', () => {
   it.each([
     ['a syntax error', '\nconst a: = 1', /app\.ts:2:10/],
-    [
-      'a standard decorator without TypeScript',
-      '@sealed export class A {}',
-      /app\.ts has a standard decorator.*npm install/,
-    ],
     ['a missing file', "import './gone.js'", /gone\.js/],
     ['a missing package', "import 'left-pad'", /app\.ts imports left-pad, which cannot be found: install it/],
     ['a binary file as text', "export { default } from './logo.png?raw'", /logo\.png is not UTF-8 text.*readFileSync/s],
@@ -51,6 +47,21 @@ describe('bundling', () => {
       code: 'TOO_LARGE',
       message: expect.stringMatching(/at most 1024 MiB.*video\.mp4 \(1024 MiB\)/),
     })
+  })
+
+  it('compiles `await using` to as many microtasks as earlier versions did, so that open runs keep their order', async () => {
+    const source = `
+      let ticks = 0
+      const count = async () => { for (; ticks < 50; ticks++) await null }
+      const use = async () => { await using _ = { async [Symbol.asyncDispose]() {} } }
+      void count()
+      await use()
+      console.log(ticks)`
+    const project = projectWith({ 'app.ts': source })
+    const options = { onFile() {}, embedsSources: false, loadedByPath: new Set<string>() }
+    const { entry, outputs } = await new Compiler(join(project.path, 'app.ts'), options).compileApp()
+    const compiled = project.write('compiled.mjs', outputs.get(entry)!)
+    expect(Number(execFileSync(process.execPath, [compiled], { encoding: 'utf8' }))).toBe(3)
   })
 
   it('gives the same result for the same files', async () => {

@@ -23,7 +23,20 @@ const WORD = "export const word: string = 'hello'"
 const DECORATED = `const twice = (method: any, { name }: any) => () => [name, method(), method()]
   const plusOne = () => ({ init: (n: number) => n + 1 })
   export class A { @twice hi() { return 1 }\n @plusOne accessor n = 1 }
-  console.log(new A().hi(), new A().n, A.name)`
+  console.log(new A().hi(), new A().n, A.name)
+  const trace = (_: any, { kind, name, addInitializer }: any) => {
+    console.log('decorate', kind, name)
+    addInitializer(() => console.log('initialize', name))
+  }
+  const doubled = () => (n: number) => 2 * n
+  @trace class B extends A {
+    @doubled static count = 2
+    @trace @doubled size = 3
+    @trace static make() { return new B() }
+    @trace get #secret() { return this.size }
+    reveal() { return this.#secret }
+  }
+  console.log(B.make().reveal(), B.count, B.name)`
 
 const JOBS = { 'jobs/a.ts': WORD, 'jobs/b.ts': "export { word } from './a.js'" }
 const AUTOLOAD = `module.exports = (pattern) => {

@@ -9,7 +9,6 @@ import { pathToFileURL } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
 import type { ImportKind, Plugin } from 'rolldown'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { hasDecorators, lowerDecorators } from './decorators.js'
 import { translateMainCheck } from './main-check.js'
 import { adapterOf, outputPathOf } from './outputs.js'
 import { installedPackageOf, isProvided, packageNameOf } from './packages.js'
@@ -135,8 +134,7 @@ export class Compiler {
 
   async #compile(file: string): Promise<void> {
     try {
-      let code = await this.#build(file, [])
-      if (await hasDecorators(code)) code = await this.#build(file, [lowerDecorators(file)])
+      const code = await this.#build(file)
       this.#outputs.set(outputPathOf(file, this.#loadedByPath), { source: file, code })
     } catch (error) {
       const { errors = [error as Error] } = error as { errors?: Error[] }
@@ -144,7 +142,7 @@ export class Compiler {
     }
   }
 
-  async #build(file: string, plugins: readonly Plugin[]): Promise<string> {
+  async #build(file: string): Promise<string> {
     const { build } = await loadRolldown()
     const { output } = await build({
       input: file,
@@ -152,11 +150,12 @@ export class Compiler {
       platform: 'node',
       makeAbsoluteExternalsRelative: false,
       transform: {
-        // The oldest Node.js that a runner can have. The machine that deploys may have a later one.
-        target: 'node26',
+        // This lowers decorators, which Node.js lacks, and `await using`. Natively that takes fewer microtasks, which can
+        // reorder the concurrent steps of an open run when unchanged code is deployed again.
+        target: 'es2025',
         define: { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
       },
-      plugins: [...plugins, translateMainCheck(file), this.#imports(file), rawText(this.#onFile), this.#recordInlined],
+      plugins: [translateMainCheck(file), this.#imports(file), rawText(this.#onFile), this.#recordInlined],
       onLog: (level, { code, exporter, message }) => {
         if (code === 'UNRESOLVED_IMPORT')
           this.#problems.add(`${displayPath(file)} imports ${exporter}, which cannot be found: install it with npm`)
