@@ -207,6 +207,11 @@ describe('any value', () => {
     )
   })
 
+  it.each(['msgpack', 'json'] as const)('is rejected by %s if it is raw JSON', (codec) => {
+    const raw = Reflect.get(JSON, 'rawJSON')('123')
+    expect(() => encodeValue({ raw }, codec)).toThrow(`codec ${codec} cannot hold the result of JSON.rawJSON, at .raw`)
+  })
+
   it('is rejected quickly if it contains the same parts many times', () => {
     let value: unknown = 1
     for (let depth = 0; depth < 100; depth++) value = [value, value]

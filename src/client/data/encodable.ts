@@ -187,6 +187,8 @@ class EncodableVisitor {
   }
 
   #plain(value: object): object {
+    // It would come back as an ordinary object, or parsed.
+    if (Object.getPrototypeOf(value) === null && isRawJSON(value)) this.#reject('the result of JSON.rawJSON')
     const symbol = Object.getOwnPropertySymbols(value).find((name) =>
       Object.prototype.propertyIsEnumerable.call(value, name),
     )
@@ -220,6 +222,10 @@ class EncodableVisitor {
       `codec ${this.#capabilities.codec} cannot hold ${what}${place === '' ? '' : `, at ${place}`}`,
     )
   }
+}
+
+function isRawJSON(value: object): boolean {
+  return (JSON as { isRawJSON?(value: unknown): boolean }).isRawJSON?.(value) === true
 }
 
 function step(name: string | number): string {

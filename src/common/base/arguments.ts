@@ -1,9 +1,13 @@
+import { bestEffort } from './best-effort.js'
 import { HoldfastError } from './errors.js'
 
 const isString = (value: unknown) => typeof value === 'string'
 const isStrings = (value: unknown) => Array.isArray(value) && value.every(isString)
 
 const isObject = (value: unknown) => typeof value === 'object' && value !== null && !Array.isArray(value)
+
+/** The objects of `Temporal` throw in `valueOf`, which must not replace the error that names the argument. */
+const primitiveOf = (value: unknown) => bestEffort(() => value?.valueOf())
 
 /** Type checks for arguments of the public API, keyed by the description that error messages use. */
 const kinds = {
@@ -18,8 +22,8 @@ const kinds = {
   'a string or null': (value: unknown) => isString(value) || value === null,
   // Checks only the type. `durationMs` parses the value and checks its bounds.
   'a duration': (value: unknown) => isString(value) || typeof value === 'number',
-  'a duration or a Date': (value: unknown) => isString(value) || typeof value?.valueOf() === 'number',
-  'a number or a Date': (value: unknown) => Number.isFinite(value?.valueOf()),
+  'a duration or a Date': (value: unknown) => isString(value) || typeof primitiveOf(value) === 'number',
+  'a number or a Date': (value: unknown) => Number.isFinite(primitiveOf(value)),
   'an array': (value: unknown) => Array.isArray(value),
   'an array of strings': isStrings,
   'a string or an array': (value: unknown) => isString(value) || Array.isArray(value),

@@ -161,3 +161,27 @@ it('a move is read from its stored form', () => {
   const loaded = applyDelta(stateOf(3), decode(stored), { operations: 0 })
   expect(loaded).toEqual({ rows: [{ id: 7, tags: [1] }, row(2), row(3)] })
 })
+
+describe.each(['list', 'map', 'set'] as const)('an iterator of a %s in a reducer', (field) => {
+  const collections = () => ({
+    list: [1, 2],
+    map: new Map([
+      ['a', 1],
+      ['b', 2],
+    ]),
+    set: new Set([1, 2]),
+  })
+
+  it.each(['keys', 'values', 'entries', Symbol.iterator] as const)('goes on after an early exit: %s', (method) => {
+    const restOf = (state: ReturnType<typeof collections>) => {
+      const iterator: IteratorObject<unknown> = state[field][method]()
+      iterator.find(() => true)
+      return iterator.toArray()
+    }
+    let rest: unknown
+    run(collections(), (state) => {
+      rest = restOf(state)
+    })
+    expect(rest).toEqual(restOf(collections()))
+  })
+})

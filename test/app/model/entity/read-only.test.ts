@@ -20,3 +20,8 @@ it.each(METHODS)('$name does not change a read-only $type', ({ name, value }) =>
     expect(structuredClone(guarded)).toEqual(value)
   }
 })
+
+it.each(['getOrInsert', 'getOrInsertComputed'])('%s reads a key that a read-only map has', (name) => {
+  const guarded = readOnly(new Map([['a', 1]]))
+  expect(Reflect.apply(Reflect.get(guarded, name), guarded, ['a', () => 2])).toBe(1)
+})

@@ -9,7 +9,7 @@ const MEMBER_CAUSES_MAX = 10
 export interface ErrorTree {
   readonly error: unknown
   readonly cause?: ErrorTree
-  /** The first entries of `errors`, as in an `AggregateError`. */
+  /** The first entries of `errors`, as in an `AggregateError`, or the two errors of a `SuppressedError`. */
   readonly members: readonly ErrorTree[]
   /** The number of the other entries. */
   readonly omitted: number
@@ -65,7 +65,10 @@ export function memberList(members: readonly string[], omitted = 0): string {
 }
 
 function membersOf(error: unknown, countMax: number): { count: number; entries: unknown[] } {
-  const errors = propertyOf(error, 'errors')
+  const isSuppressed = propertyOf(error, 'name') === 'SuppressedError'
+  const errors = isSuppressed
+    ? [propertyOf(error, 'error'), propertyOf(error, 'suppressed')]
+    : propertyOf(error, 'errors')
   try {
     if (Array.isArray(errors)) return { count: errors.length, entries: Array.from(errors.slice(0, countMax)) }
   } catch {

@@ -157,7 +157,9 @@ export class StateNode implements ProxyHandler<object> {
       case 'values':
       case 'entries':
       case Symbol.iterator:
-        return target instanceof Map ? () => this.#iterate(target, name !== 'values') : method.bind(target)
+        if (!(target instanceof Map)) return method.bind(target)
+        // A `break` calls the iterator's `return`, which would end a generator. A map's iterator has none.
+        return () => Object.assign(this.#iterate(target, name !== 'values'), { return: undefined })
       default:
         return method.bind(target)
     }

@@ -11,13 +11,23 @@ function refusing(methods: readonly string[]): PropertyDescriptorMap {
   return Object.fromEntries(methods.map((name) => [name, { value: refuseChange }]))
 }
 
-const COLLECTION_METHODS = refusing(['set', 'add', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed'])
+function getOrRefuse(this: Map<unknown, unknown>, key: unknown): unknown {
+  return this.has(key) ? this.get(key) : refuseChange()
+}
+
+const SET_METHODS = refusing(['add', 'delete', 'clear'])
+const MAP_METHODS = {
+  ...refusing(['set', 'delete', 'clear']),
+  getOrInsert: { value: getOrRefuse },
+  getOrInsertComputed: { value: getOrRefuse },
+}
 const DATE_FIELDS = ['FullYear', 'Month', 'Date', 'Hours', 'Minutes', 'Seconds', 'Milliseconds']
 const DATE_METHODS = refusing(['setTime', 'setYear', ...DATE_FIELDS.flatMap((name) => [`set${name}`, `setUTC${name}`])])
 
 /** Like `Object.freeze`, but it also protects the contents of a map, set or date. */
 export function freezeShallowly<T extends object>(value: T): T {
-  if (value instanceof Map || value instanceof Set) Object.defineProperties(value, COLLECTION_METHODS)
+  if (value instanceof Map) Object.defineProperties(value, MAP_METHODS)
+  else if (value instanceof Set) Object.defineProperties(value, SET_METHODS)
   else if (value instanceof Date) Object.defineProperties(value, DATE_METHODS)
   return Object.freeze(value)
 }

@@ -17,7 +17,8 @@ export function rebuildError(failure: TaskFailure): Error {
   setClassNames(error, classes)
   defineHidden(error, 'name', name)
   error.stack = stack === undefined ? `${name}: ${message}` : `${name}: ${message}\n${stack}`
-  if (failure.errors !== undefined || failure.omittedErrors !== undefined || classes.includes('AggregateError'))
+  if (name === 'SuppressedError') defineSuppressed(error, failure)
+  else if (failure.errors !== undefined || failure.omittedErrors !== undefined || classes.includes('AggregateError'))
     defineHidden(error, 'errors', rebuildMembers(failure))
   Object.assign(error, code !== undefined && { code }, status !== undefined && { status }, cloneValue(fields))
   for (const marker of markers) defineHidden(error, Symbol.for(marker), true)
@@ -43,6 +44,14 @@ function rebuildMembers({ errors = [], omittedErrors = 0 }: TaskFailure): unknow
   const members = errors.map(rebuildThrown)
   members.length += omittedErrors
   return members
+}
+
+/** Defines the two errors of a `SuppressedError`. If only one was stored, it is unknown which, so both stay undefined. */
+function defineSuppressed(error: Error, { errors = [] }: TaskFailure): void {
+  const [later, earlier] = errors
+  if (later === undefined || earlier === undefined) return
+  defineHidden(error, 'error', rebuildThrown(later))
+  defineHidden(error, 'suppressed', rebuildThrown(earlier))
 }
 
 /**

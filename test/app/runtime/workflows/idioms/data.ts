@@ -45,6 +45,11 @@ export const ERRORS: Programs = {
     fail('pay', 1, new TypeError('outer', { cause: new Declined('inner') })).catch(({ cause }) => String(cause)),
   'an AggregateError from a body': ({ fail }) =>
     fail('all', 1, new AggregateError([new RangeError('a')])).catch(({ errors }) => errors.map(String)),
+  'a SuppressedError from a body': ({ fail }) =>
+    fail('pay', 1, new SuppressedError(new RangeError('close'), new Declined('no'))).catch(({ error, suppressed }) => [
+      String(error),
+      suppressed instanceof Declined,
+    ]),
   'a DOMException': ({ fail }) =>
     fail('fetch', 1, new DOMException('late', 'TimeoutError')).catch((error) => [
       error instanceof DOMException,

@@ -1,0 +1,10 @@
+import { expect, it } from 'vitest'
+import { expectArgument } from '../../../src/common/base/arguments.js'
+
+it.each(['a duration or a Date', 'a number or a Date'] as const)(
+  'names the argument if a Temporal value is not %s',
+  (kind) => {
+    const check = () => expectArgument('timeout', Temporal.Duration.from({ hours: 1 }), kind)
+    expect(check).toThrow(`timeout is "PT1H"; expected ${kind}`)
+  },
+)
