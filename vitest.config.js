@@ -31,6 +31,7 @@ const settings = {
   provide: { cases },
   setupFiles: [
     'dist/test/support/bytes-equality.js',
+    'dist/test/support/expect-build.js',
     'dist/test/support/restore-globals.js',
     ...(process.env.HOLDFAST_FIRST_FAILURE === '1' ? ['dist/test/mutants/first-failure.js'] : []),
   ],
@@ -98,7 +99,6 @@ export default defineConfig({
   test: {
     // Vitest does not see what the tests import, because Node loads it. So a change to any source repeats all of them.
     forceRerunTriggers: [join(root, '**/!(*.test).{ts,proto}')],
-    // The projects do not inherit this setting, because `--maxWorkers` could not override it there.
     maxWorkers: availableParallelism() + spareWorkers,
     sequence: { sequencer: LongestFirstSequencer },
     coverage: {
@@ -106,6 +106,7 @@ export default defineConfig({
       exclude: ['**/generated/**'],
       reporter: ['text-summary', 'lcov'],
     },
-    projects,
+    // A project that extends this file would load it again, and so build again.
+    projects: projects.map((project) => ({ ...project, extends: false })),
   },
 })

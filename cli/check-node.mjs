@@ -1,5 +1,5 @@
-// Importing this module ends the process if its Node is too old. npm only warns about `engines`, and a runner on an
-// older Node would start, but then fail to load the releases that are compiled for it.
+// Importing this module ends the process if its Node is too old. npm only warns about `engines`, and on an older Node
+// a node or runner would start, but then lack what it relies on.
 import { readFileSync } from 'node:fs'
 
 const { engines } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'))

@@ -89,7 +89,7 @@ export const DEV_DEPENDENCIES = { '@types/node': '^26.6.13', tsx: '^4.23.18', ty
 export const TSCONFIG = {
   compilerOptions: {
     target: 'es2025',
-    lib: ['es2025'],
+    lib: ['esnext'],
     module: 'nodenext',
     types: ['node'],
     strict: true,

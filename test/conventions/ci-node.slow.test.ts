@@ -125,7 +125,7 @@ describe('the check of npm start', () => {
 
 describe('the pinned version', () => {
   it.each(['deploy/Dockerfile', 'deploy/helm/own-hosts/Dockerfile'])('has the major version of %s', (path) => {
-    const [major] = read('.node-version').split('.')
+    const major = read('.node-version').trim()
     expect(read(path)).toContain(`library/node:${major}-`)
   })
 

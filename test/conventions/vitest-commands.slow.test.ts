@@ -8,7 +8,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { ProjectFolder } from '../support/project-folder.js'
 import { root } from './project.js'
 
-const SUPPORT = ['bytes-equality', 'cases', 'omissions-reporter', 'restore-globals', 'wait']
+const SUPPORT = ['bytes-equality', 'cases', 'expect-build', 'omissions-reporter', 'restore-globals', 'wait']
 const COPIED = ['vitest.config.js', 'tools/lib', ...SUPPORT.map((name) => `test/support/${name}.ts`)]
 
 /** Stands in for the checkout's build, which also generates code and bundles. */

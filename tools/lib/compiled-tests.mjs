@@ -10,15 +10,13 @@ const BUILD_FAILED = 'The build has failed, so no test can run. Its errors are p
 
 export class CompiledTests {
   #root
-  #hasBuildFailed = false
 
   constructor(root) {
     this.#root = root
   }
 
   async buildOrThrow() {
-    await this.#build()
-    if (this.#hasBuildFailed) throw new Error(BUILD_FAILED)
+    if (!(await this.#build())) throw new Error(BUILD_FAILED)
   }
 
   /** A Vite plugin that replaces a test file with its compiled output, and resolves its imports from there. */
@@ -35,7 +33,6 @@ export class CompiledTests {
       },
       load: (id) => {
         if (!isTestFile(id)) return null
-        if (this.#hasBuildFailed) throw new Error(BUILD_FAILED)
         return readCompiled({ source: id, compiled: compiledPathOf(id) })
       },
     }
@@ -48,18 +45,19 @@ export class CompiledTests {
       configureVitest: ({ vitest }) => {
         vitest.onTestsRerun(async (specifications) => {
           // A failed build must not end watch mode. It fails the test files instead, until the next change.
-          await this.#build()
+          vitest.provide('buildFailure', (await this.#build()) ? undefined : BUILD_FAILED)
           for (const { moduleId } of specifications) vitest.invalidateFile(moduleId)
         })
       },
     }
   }
 
+  /** Returns whether the build has succeeded. */
   async #build() {
     // The compiler's output goes to stderr, because a reporter may be writing JSON to stdout.
     const options = { cwd: this.#root, stdio: ['ignore', process.stderr, process.stderr] }
     const code = await run(process.execPath, [join(this.#root, 'tools/run.mjs'), 'build'], options)
-    this.#hasBuildFailed = code !== 0
+    return code === 0
   }
 }
 
