@@ -1,3 +1,5 @@
+import { allocateLongLived } from './small-buffers.js'
+
 /**
  * Received bytes violate the protocol. This error fails the request or closes the connection, but never stops the node.
  */
@@ -107,13 +109,13 @@ export class Reader {
   }
 
   /**
-   * Reads `bytes` into a copy, because a view would keep the whole frame in memory. Short copies share Node's 8 KiB
-   * pool, so a long-lived one retains up to 8 KiB.
+   * Reads `bytes` into a copy, because a view would keep the whole frame in memory. Short copies share a slab,
+   * so a long-lived one retains up to 8 KiB.
    */
   copy(): Uint8Array {
     const length = this.#varint()
     const offset = this.#take(length)
-    const copied = Buffer.allocUnsafe(length)
+    const copied = allocateLongLived(length)
     this.#buffer.copy(copied, 0, offset, offset + length)
     return copied
   }

@@ -41,7 +41,7 @@ const writer = new ByteWriter()
 const sessions = new SessionIdEncoder()
 
 /**
- * Encodes the value to store under `physicalKey`. The encoding is deterministic. Short results share Node's 8 KiB
+ * Encodes the value to store under `physicalKey`. The encoding is deterministic. Short results share Node's
  * buffer pool, so do not retain them for long.
  */
 export function encodeChangeLogRecord(physicalKey: Uint8Array, record: ChangeLogRecord): Uint8Array {

@@ -78,7 +78,7 @@ export class LatestCache {
 
   /**
    * Returns null if the key is known not to exist, and undefined on a cache miss. The value is copied into Node's
-   * shared 8 KiB buffer pool, so copy it again to retain it for long. A separate allocation per value would take three
+   * shared buffer pool, so copy it again to retain it for long. A separate allocation per value would take three
    * times as long.
    */
   get(id: StorageId, key: string): StoredValue | null | undefined {

@@ -85,8 +85,13 @@ describe('a bad client harms only itself', () => {
     ['arguments that are no array', (eve) => eve.request({ ...QUERY, body: {} }), 'INVALID_ARGUMENT'],
     ['an unknown tag', (eve) => eve.request({ ...QUERY, body: [{ $x: 1 }] }), 'INVALID_ARGUMENT'],
     [
-      'deep nesting',
+      'deep nesting in a watch',
       (eve) => eve.write(`${JSON.stringify({ ...WATCH, n: 1 }).replace('[]', nested(50_000))}\n`),
+      'TOO_LARGE',
+    ],
+    [
+      'deep nesting in a query',
+      (eve) => eve.write(`${JSON.stringify({ ...QUERY, body: [], n: 1 }).replace('[]', nested(1_000))}\n`),
       'INVALID_ARGUMENT',
     ],
     ['a command without a key', (eve) => eve.request(ADD), 'INVALID_ARGUMENT'],
