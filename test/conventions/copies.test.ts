@@ -25,6 +25,7 @@ const STATE_PER_COPY = {
   ],
   "only the host's copy runs reducers": ['UNCHANGED', 'USE_BUILT_IN'],
   'only saves a conversion, which another copy would repeat': ['jsonForms'],
+  'each copy allocates from a slab of its own': ['slab', 'used'],
   'never changes once its module has loaded': ['CHECKS'],
   'is always empty, and never compared': ['NOTHING_STORED'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
