@@ -212,6 +212,11 @@ describe('any value', () => {
     expect(() => encodeValue({ raw }, codec)).toThrow(`codec ${codec} cannot hold the result of JSON.rawJSON, at .raw`)
   })
 
+  it('is accepted if it only looks like raw JSON', () => {
+    const lookalike = Object.assign(Object.create(null), { rawJSON: '123' })
+    expect(Buffer.from(encodeValue(lookalike, 'json')).toString()).toBe('{"rawJSON":"123"}')
+  })
+
   it('is rejected quickly if it contains the same parts many times', () => {
     let value: unknown = 1
     for (let depth = 0; depth < 100; depth++) value = [value, value]

@@ -187,7 +187,7 @@ class EncodableVisitor {
   }
 
   #plain(value: object): object {
-    // It would come back as an ordinary object, or parsed.
+    // Raw JSON does not round-trip: msgpack would decode it as an ordinary object, and json as its parsed value.
     if (Object.getPrototypeOf(value) === null && isRawJSON(value)) this.#reject('the result of JSON.rawJSON')
     const symbol = Object.getOwnPropertySymbols(value).find((name) =>
       Object.prototype.propertyIsEnumerable.call(value, name),

@@ -6,7 +6,7 @@ const isStrings = (value: unknown) => Array.isArray(value) && value.every(isStri
 
 const isObject = (value: unknown) => typeof value === 'object' && value !== null && !Array.isArray(value)
 
-/** The objects of `Temporal` throw in `valueOf`, which must not replace the error that names the argument. */
+/** Returns undefined if `valueOf` throws, as that of a `Temporal` object does, so that the error names the argument. */
 const primitiveOf = (value: unknown) => bestEffort(() => value?.valueOf())
 
 /** Type checks for arguments of the public API, keyed by the description that error messages use. */

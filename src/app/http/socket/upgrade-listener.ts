@@ -33,8 +33,8 @@ export function interceptUpgrades(server: UpgradingServer, taker: UpgradeTaker):
   server.emit = (event: string, ...args: unknown[]) =>
     (event === 'upgrade' && offer(args as UpgradeArguments)) || emit(event, ...args)
 
-  // Fastify forwards every upgrade of its further addresses, with the `emit` that it found when it started to listen.
-  // Those bypass both patches.
+  // For `localhost`, Fastify starts a second server, which forwards all its upgrades to this one. It calls the original
+  // `emit`, so they bypass both patches above.
   server.on('upgrade', (...upgrade: UpgradeArguments) => {
     if (!offer(upgrade) && !hasOtherListeners()) upgrade[1].destroy()
   })
