@@ -8,7 +8,7 @@ import { ImageBuilder } from '../deploy/image/image.js'
 import { replaceIn } from '../deploy/lifecycle/guides.js'
 
 /** The guide upgrades to the second name. It is the same image, so that the test needs only one build. */
-export const SERVER_IMAGES = ['registry.example.org/holdfast:0.8.0', 'registry.example.org/holdfast:0.8.1'] as const
+export const SERVER_IMAGES = ['registry.example.org/holdfast:0.9.0', 'registry.example.org/holdfast:0.9.1'] as const
 
 /** Fills `folder` with the project `shop` and the archives in `images`, except for those that it has already. */
 export async function prepareImages(folder: string): Promise<void> {
