@@ -1,4 +1,4 @@
-import { mkdir, readdir, rename, writeFile } from 'node:fs/promises'
+import { readdir, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ROOT } from '../../src/common/access/policy.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
@@ -11,6 +11,7 @@ import {
   parseCertificate,
 } from '../../src/common/security/ca.js'
 import { CERTIFICATE_FILES, isAppUri, readIfExists } from '../../src/common/security/certificates.js'
+import { makeDurableDirectory, syncDirectory } from '../../src/store/storage/directories.js'
 
 const DAY_MS = 86_400_000
 const CA_VALID_DAYS = 3_650
@@ -61,7 +62,7 @@ function withEarlierApps(subject: CertificateRequest, existing: readonly Certifi
 }
 
 async function readCertificates(folder: string) {
-  await mkdir(folder, { recursive: true, mode: 0o700 })
+  await makeDurableDirectory(folder)
   const subfolders = (await readdir(folder, { withFileTypes: true })).filter(
     (each) => each.isDirectory() && /^(node|host|user)-/.test(each.name),
   )
@@ -93,9 +94,10 @@ async function loadOrCreateCa(path: string, cluster: string | undefined, mayCrea
 
 /** Replaces each file atomically, because a running node may be reading it. */
 async function replaceFiles(path: string, files: Readonly<Record<string, string>>): Promise<void> {
-  await mkdir(path, { recursive: true })
+  await makeDurableDirectory(path, { mode: 0o777 })
   for (const [name, text] of Object.entries(files)) {
     await writeFile(join(path, `${name}.new`), text, { mode: name.endsWith('.key') ? 0o600 : 0o644, flush: true })
   }
   for (const name of Object.keys(files)) await rename(join(path, `${name}.new`), join(path, name))
+  await syncDirectory(path)
 }

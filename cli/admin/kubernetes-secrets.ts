@@ -1,12 +1,13 @@
 /** Makes the Secrets of the Helm chart, whose templates/certificates.yaml asks cert-manager for the same certificates. */
 import { createHash } from 'node:crypto'
-import { readFile, writeFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ROOT } from '../../src/common/access/policy.js'
 import type { CertificateRequest } from '../../src/common/security/ca.js'
 import { appUri, CERTIFICATE_FILES } from '../../src/common/security/certificates.js'
 import { generateSecretsKey } from '../../src/platform/deploy/secrets.js'
 import { generateBackupKey } from '../../src/server/backup/stores/key.js'
+import { createKeyFile } from '../output/output-file.js'
 import { issueCertificates } from './cert-folder.js'
 
 const KEYS = [
@@ -106,7 +107,7 @@ async function readData(folder: string, files: readonly string[]): Promise<Recor
 /** Returns false, and changes nothing, if the file exists. */
 async function createFile(path: string, text: string): Promise<boolean> {
   try {
-    await writeFile(path, text, { flag: 'wx', mode: 0o600, flush: true })
+    await createKeyFile(path, text)
     return true
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false

@@ -1,4 +1,3 @@
-import { writeFile } from 'node:fs/promises'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -18,6 +17,7 @@ import { addressList, type ClusterOptions, duration, integer } from '../input/ar
 import { atOption, backupKeyOption, locationArgument, warnIfUnencrypted } from '../input/backups.js'
 import { formatSize } from '../input/size.js'
 import { interruptible } from '../interrupt.js'
+import { createKeyFile } from '../output/output-file.js'
 import { table } from '../output/tables.js'
 import { type OutputOptions, writeLine, writeResult } from '../output/terminal.js'
 import { restoreDataCommand } from './backup-restore-data.js'
@@ -58,7 +58,7 @@ A location has one key: to replace it, back up to a new location. A file is neve
   })
     .argument('<file>', 'the file to create')
     .action(async (file: string) => {
-      await writeFile(file, generateBackupKey(), { flag: 'wx', mode: 0o600, flush: true })
+      await createKeyFile(file, generateBackupKey())
       const { id } = await BackupKey.read(file)
       await writeLine(
         terminal,

@@ -1,5 +1,4 @@
 import { isUtf8 } from 'node:buffer'
-import { writeFile } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
@@ -16,6 +15,7 @@ import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { appArgument } from '../input/apps.js'
 import type { ClusterOptions } from '../input/arguments.js'
+import { createKeyFile } from '../output/output-file.js'
 import { oneLine, table } from '../output/tables.js'
 import { inputOf, type Terminal, writeLine, writeResult } from '../output/terminal.js'
 
@@ -107,7 +107,7 @@ function createKeyCommand({ terminal }: Context): Command {
   })
     .argument('<file>', 'the file to create')
     .action(async (file: string) => {
-      await writeFile(file, generateSecretsKey(), { flag: 'wx', mode: 0o600, flush: true })
+      await createKeyFile(file, generateSecretsKey())
       await writeLine(terminal, `created ${file}; pass it to every runner as --secrets-key`)
     })
 }

@@ -3,6 +3,7 @@ import { availableParallelism, freemem, loadavg, release, totalmem } from 'node:
 import { join, relative } from 'node:path'
 import { packageVersion } from '../../src/common/process/package.js'
 import { Certificates } from '../../src/common/security/certificates.js'
+import { diskSpaceOf } from '../../src/store/storage/disk-space.js'
 
 const FILES_MAX = 5_000
 
@@ -32,7 +33,8 @@ export async function certificateReport(folder: string) {
 /** Lists the files of a data directory and the free space on its disk. It takes no lock, so the node may be running. */
 export async function filesReport(directory: string) {
   const format = /^holdfast \d+/.exec(await readFile(join(directory, 'FORMAT'), 'utf8').catch(() => ''))?.[0] ?? null
-  const { bsize, blocks, bavail, type } = await statfs(directory)
+  const { type } = await statfs(directory)
+  const { capacityBytes, freeBytes } = await diskSpaceOf(directory)
   const entries = await readdir(directory, { recursive: true, withFileTypes: true })
   const paths = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name))
   const files: Record<string, string> = {}
@@ -41,7 +43,7 @@ export async function filesReport(directory: string) {
     const found = await stat(path).catch(() => null)
     if (found !== null) files[relative(directory, path)] = `${found.size} bytes, ${found.mtime.toISOString()}`
   }
-  const disk = { magic: `0x${type.toString(16)}`, bytes: blocks * bsize, freeBytes: bavail * bsize }
+  const disk = { magic: `0x${type.toString(16)}`, bytes: capacityBytes, freeBytes }
   return { format, disk, fileCount: paths.length, files }
 }
 

@@ -1,6 +1,6 @@
 /** The serverless half of `holdfast dev`: a runner, and an app that is deployed whenever it is saved. */
 
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual, parseEnv } from 'node:util'
@@ -19,6 +19,7 @@ import { defaultMemoryMb, startRunnerService } from '../../src/platform/runner/n
 import { deployFile, describeActivation } from '../admin/deployments.js'
 import { ignoreUnavailable } from '../context.js'
 import { formatLogLine } from '../output/app-logs.js'
+import { createKeyFile } from '../output/output-file.js'
 import { type ConflictPolicy, ConflictPrompt } from './conflict-prompt.js'
 import { LogFilter } from './log-filter.js'
 import { SourceWatcher } from './source-watcher.js'
@@ -53,7 +54,7 @@ interface DevAppDeps {
 /** Starts the runner. `follow` then deploys the app and prints its logs, until `stop` aborts. */
 export async function startDevApps({ db, secretsKeyFile, httpPort, input, log }: DevAppDeps, options: DevAppOptions) {
   const { file, app = defaultAppName(file ?? '') } = options
-  if (!existsSync(secretsKeyFile)) writeFileSync(secretsKeyFile, generateSecretsKey(), { mode: 0o600, flush: true })
+  if (!existsSync(secretsKeyFile)) await createKeyFile(secretsKeyFile, generateSecretsKey())
   const debugProxy = options.inspect === undefined ? undefined : new DebugProxy(app)
   const debugAddress = await debugProxy?.listen(options.inspect ?? 0)
   const runner = await startRunnerService(db, {

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { makeDurableDirectory } from '../../src/store/storage/directories.js'
 import { takeLock } from '../../src/store/storage/lock.js'
 
 const FORMAT = 1
@@ -79,13 +80,13 @@ export class DevDirectory {
 
   write(state: Omit<DevState, 'format'>): void {
     const temporary = `${this.stateFile}.new`
-    writeFileSync(temporary, `${JSON.stringify({ format: FORMAT, ...state }, null, 2)}\n`)
+    writeFileSync(temporary, `${JSON.stringify({ format: FORMAT, ...state }, null, 2)}\n`, { flush: true })
     renameSync(temporary, this.stateFile)
   }
 
   /** Ensures that only one `dev` runs in this directory. Returns the function that releases the lock. */
-  lock(): Promise<() => Promise<void>> {
-    mkdirSync(this.folder, { recursive: true, mode: 0o700 })
+  async lock(): Promise<() => Promise<void>> {
+    await makeDurableDirectory(this.folder)
     return takeLock(this.folder)
   }
 

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs'
-import { mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { clusterIdOf } from '../../src/client/cluster-id.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Version } from '../../src/common/base/ids.js'
 import { versionMs } from '../../src/common/base/version.js'
+import { makeDurableDirectory } from '../../src/store/storage/directories.js'
 import { LineWriter } from '../output/line-writer.js'
 import { OutputFile, writeFolderAtomically } from '../output/output-file.js'
 import type { Terminal } from '../output/terminal.js'
@@ -95,7 +95,7 @@ class SourceFiles {
       const problem = `${path} differs from another file only in case`
       throw new HoldfastError('FAILED_PRECONDITION', `${problem}; export to a case-sensitive file system`)
     }
-    await mkdir(dirname(target), { recursive: true })
+    await makeDurableDirectory(dirname(target), { mode: 0o777 })
     const file = await OutputFile.open(target)
     const writer = new LineWriter(file)
     this.#files.set(section, { path, file, writer })

@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto'
 import { existsSync, rmSync } from 'node:fs'
-import { type FileHandle, mkdir, open, realpath, rename, rm, stat } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { syncDirectory } from '../../src/store/storage/directories.js'
 
 /** The permissions of a new file, before the umask is applied. */
 const NEW_FILE_MODE = 0o666
@@ -62,7 +63,7 @@ export class OutputFile {
     await this.#file.sync()
     await this.#closeHandle()
     await rename(this.#paths.temporary, this.#paths.target)
-    await syncFolder(dirname(this.#paths.target))
+    await syncDirectory(dirname(this.#paths.target))
   }
 
   /** Removes the temporary file, even after `close` has failed. */
@@ -93,12 +94,18 @@ export async function writeFolderAtomically<Result>(
   try {
     const result = await write(temporary)
     await rename(temporary, target)
-    await syncFolder(dirname(target))
+    await syncDirectory(dirname(target))
     return result
   } finally {
     await rm(temporary, { recursive: true, force: true })
     stopListening()
   }
+}
+
+/** Durably creates a file that only its owner can read. It fails with EEXIST instead of replacing a key. */
+export async function createKeyFile(path: string, key: string): Promise<void> {
+  await writeFile(path, key, { flag: 'wx', mode: 0o600, flush: true })
+  await syncDirectory(dirname(path))
 }
 
 function temporaryNameOf(target: string): string {
@@ -117,14 +124,4 @@ function removeOnSignal(path: string): () => void {
   }
   for (const signal of SIGNALS) process.on(signal, onSignal)
   return stopListening
-}
-
-/** Makes the rename durable: without it a power failure could leave the old file, or none. */
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, 'r')
-  try {
-    await folder.sync()
-  } finally {
-    await folder.close()
-  }
 }

@@ -31,6 +31,6 @@ export async function fillDisk(mountPoint: string): Promise<() => Promise<void>>
 }
 
 export async function freeBytes(mountPoint: string): Promise<number> {
-  const { bavail, bsize } = await statfs(mountPoint)
-  return bavail * bsize
+  const { bavail, frsize } = await statfs(mountPoint)
+  return bavail * frsize
 }

@@ -25,7 +25,18 @@ const RULES: Readonly<Record<string, ImportRule>> = {
     types: ['src/app/model/entity/types.ts', 'src/app/model/workflow/api/sent-types.ts'],
   },
   'src/testing': { imports: ['src'] },
-  cli: { imports: ['src/common', 'src/client', 'src/app', 'src/platform', 'src/server', 'src/store/storage/lock.ts'] },
+  cli: {
+    imports: [
+      'src/common',
+      'src/client',
+      'src/app',
+      'src/platform',
+      'src/server',
+      'src/store/storage/directories.ts',
+      'src/store/storage/disk-space.ts',
+      'src/store/storage/lock.ts',
+    ],
+  },
 
   'src/common/base': { imports: [] },
   'src/common/protocol': { imports: [] },
@@ -345,6 +356,11 @@ describe('restricted packages', () => {
     expect(violations).toEqual([])
   })
 
+  it('only one module turns the blocks of a file system into bytes, because their unit is easily mistaken', () => {
+    const converting = sources.filter(({ text }) => /\b(bavail|bfree|bsize|frsize)\b/.test(text))
+    expect(converting.map(({ path }) => path)).toEqual(['src/store/storage/disk-space.ts'])
+  })
+
   it('black-box programs use only what the package exports, and their own files', () => {
     const programs = readSources('bench', 'jepsen-like-tests')
     const blackBox = new Set(BLACK_BOX_PROGRAMS.flatMap((start) => [...closure(programs, start)]))
@@ -444,7 +460,9 @@ const SERVER_PORTS: readonly string[] = [
   'src/store/storage/shutdown-marker.ts',
   'src/store/storage/sizing.ts',
   'src/store/storage/data-directory.ts',
+  'src/store/storage/directories.ts',
   'src/store/storage/disk-monitor.ts',
+  'src/store/storage/disk-space.ts',
   'src/store/storage/files-node.ts',
   'src/store/storage/lock.ts',
   'src/store/storage/lost-files.ts',

@@ -57,7 +57,7 @@ async function startCluster(sizesMiB: readonly number[]): Promise<Holdfast> {
 /** The space in use on the fullest disk. */
 function usedBytes(): number {
   const disks = fixture.nodes.map(({ directory }) => statfsSync(directory))
-  return Math.max(...disks.map(({ blocks, bfree, bsize }) => (blocks - bfree) * bsize))
+  return Math.max(...disks.map(({ blocks, bfree, frsize }) => (blocks - bfree) * frsize))
 }
 
 /** Puts 16 KiB under a random key. Returns the key, or null if the disks are full. */

@@ -1,7 +1,9 @@
-import { chmod, mkdir, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises'
+import { chmod, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { codeForUnusablePath, HoldfastError } from '../../common/base/errors.js'
 import type { Metrics } from '../../common/base/ports.js'
+import { makeDurableDirectory } from './directories.js'
+import { diskSpaceOf } from './disk-space.js'
 import type { Files } from './files.js'
 import { openNodeFiles, type RealFiles } from './files-node.js'
 import { CorruptIdentityError, DIRECTORY_FORMAT, IDENTITY_FILE, readIdentity } from './identity.js'
@@ -129,9 +131,8 @@ async function openLocked(path: string, options: OpenOptions): Promise<DataDirec
  * systems do.
  */
 export async function capacityBytesOf(directory: string): Promise<number | null> {
-  const { blocks, bsize } = await statfs(directory)
-  const bytes = blocks * bsize
-  return bytes > 0 && Number.isSafeInteger(bytes) ? bytes : null
+  const { capacityBytes } = await diskSpaceOf(directory)
+  return capacityBytes > 0 && Number.isSafeInteger(capacityBytes) ? capacityBytes : null
 }
 
 async function moveAside(directory: string, files: Files, names: readonly string[]): Promise<string | null> {
@@ -152,7 +153,7 @@ async function moveAside(directory: string, files: Files, names: readonly string
 async function openUnlocked(directory: string, repair: boolean, metrics?: Metrics): ReturnType<typeof openNodeFiles> {
   try {
     await rejectNested(directory)
-    await mkdir(directory, { recursive: true, mode: 0o700 })
+    await makeDurableDirectory(directory)
     const actual = await stat(directory)
     if (!actual.isDirectory()) throw notADirectory(directory)
     const files = await openNodeFiles(directory, metrics)

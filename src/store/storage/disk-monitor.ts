@@ -1,4 +1,4 @@
-import { statfs } from 'node:fs/promises'
+import { diskSpaceOf } from './disk-space.js'
 import type { DiskUsage } from './types.js'
 
 const MiB = 2 ** 20
@@ -42,10 +42,10 @@ export class DiskMonitor implements DiskUsage {
   async #measure(): Promise<void> {
     this.#due = null
     const bytes = this.#writtenBytes() + REFRESH.afterBytes
-    const stats = await statfs(this.#directory).catch(() => null)
+    const space = await diskSpaceOf(this.#directory).catch(() => null)
     // Some network file systems report no size, or exabytes.
-    const isPlausible = stats !== null && stats.blocks > 0 && Number.isSafeInteger(stats.bavail * stats.bsize)
-    this.#freeBytes = isPlausible ? stats.bavail * stats.bsize : null
+    const isPlausible = space !== null && space.capacityBytes > 0 && Number.isSafeInteger(space.freeBytes)
+    this.#freeBytes = isPlausible ? space.freeBytes : null
     this.#due = { atMs: performance.now() + REFRESH.afterMs, bytes }
   }
 }

@@ -1,7 +1,9 @@
 import { readSync } from 'node:fs'
-import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises'
+import { type FileHandle, open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type Metrics, silentMetrics } from '../../common/base/ports.js'
+import { makeDurableDirectory, syncDirectory } from './directories.js'
+import { diskSpaceOf } from './disk-space.js'
 import type { Files, WalFile } from './files.js'
 import { findTwice, statIfExists } from './lost-files.js'
 import { SyncThread } from './sync-thread.js'
@@ -32,11 +34,10 @@ export interface RealFiles extends Files {
 }
 
 /**
- * Implements `Files` on a real disk. Errors come from node:fs. `close` stops the sync thread, so close all WAL files
- * first.
+ * Implements `Files` in an existing directory on a real disk. Errors come from node:fs. `close` stops the sync thread,
+ * so close all WAL files first.
  */
 export async function openNodeFiles(directory: string, metrics: Metrics = silentMetrics): Promise<RealFiles> {
-  await mkdir(directory, { recursive: true, mode: 0o700 })
   return new NodeFiles(directory, metrics)
 }
 
@@ -55,9 +56,8 @@ class NodeFiles implements RealFiles {
     return (await orNull(readdir(this.#path(directory)))) ?? []
   }
 
-  async makeDirectory(directory: string): Promise<void> {
-    const created = await mkdir(this.#path(directory), { recursive: true, mode: 0o700 })
-    if (created !== undefined) await this.syncDirectory(dirname(directory))
+  makeDirectory(directory: string): Promise<void> {
+    return makeDurableDirectory(this.#path(directory))
   }
 
   async createWalFile(path: string, size: number): Promise<WalFile> {
@@ -120,13 +120,8 @@ class NodeFiles implements RealFiles {
     await rm(this.#path(path), { force: true })
   }
 
-  async syncDirectory(directory: string): Promise<void> {
-    const handle = await open(this.#path(directory), 'r')
-    try {
-      await handle.sync()
-    } finally {
-      await handle.close()
-    }
+  syncDirectory(directory: string): Promise<void> {
+    return syncDirectory(this.#path(directory))
   }
 
   async close(): Promise<void> {
@@ -138,8 +133,8 @@ class NodeFiles implements RealFiles {
    * without this check every attempt would briefly take the remaining space from all other writers.
    */
   async #requireFreeSpace(directory: string, bytes: number): Promise<void> {
-    const { bavail, bsize } = await statfs(this.#path(directory))
-    if (bavail * bsize >= bytes) return
+    const { freeBytes } = await diskSpaceOf(this.#path(directory))
+    if (freeBytes >= bytes) return
     throw Object.assign(new Error(`ENOSPC: no space left on device, ${bytes} bytes in ${directory}`), {
       code: 'ENOSPC',
     })

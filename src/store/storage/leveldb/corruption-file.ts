@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import type { Version } from '../../../common/base/ids.js'
 import { decodeChecksummedJson, encodeChecksummedJson } from '../checksummed-json.js'
 import { corruptionAfterRepair, corruptionFromGap, mergeCorruption } from '../corruption.js'
+import { syncDirectory } from '../directories.js'
 import type { CorruptionRepair, StateCorruption, StateExtent, StateGap } from '../types.js'
 import { isUnreadable } from '../unreadable.js'
-import { syncDirectory } from './sync-files.js'
 
 /** Stored beside LevelDB's files; LevelDB ignores unknown names. */
 const NAME = 'CORRUPTION.json'

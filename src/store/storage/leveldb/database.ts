@@ -1,10 +1,11 @@
-import { rm, statfs } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import type { Backoff } from '../../../common/base/overload.js'
 import type { Logger, Metrics } from '../../../common/base/ports.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { isDiskFull, isFileMissing, LostFilesError } from '../disk-full.js'
+import { diskSpaceOf } from '../disk-space.js'
 import type { LevelSizes } from '../sizing.js'
 import { storageOf } from '../state/keys.js'
 import type {
@@ -441,10 +442,10 @@ export class LevelDb implements StateDb {
     const { directory, sizes } = this.#deps
     // Closing the database would destroy the deleted files that it still has open.
     await this.#throwIfFilesLost()
-    const { bavail, bsize } = await statfs(directory)
+    const { freeBytes } = await diskSpaceOf(directory)
     // `openLevel` deletes these if necessary. Listing them can fail while LevelDB is changing its files.
     const orphans = await listOrphanedTables(directory).catch(() => [])
-    const availableBytes = orphans.reduce((sum, { bytes }) => sum + bytes, bavail * bsize)
+    const availableBytes = orphans.reduce((sum, { bytes }) => sum + bytes, freeBytes)
     // Opening writes both memtables to tables and starts a new log.
     if (availableBytes < 3 * sizes.memtableBytes)
       throw Object.assign(new Error('not enough disk space to reopen the state database'), { code: 'ENOSPC' })

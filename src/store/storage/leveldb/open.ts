@@ -4,13 +4,14 @@ import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import { type Backoff, noBackoff } from '../../../common/base/overload.js'
 import { type Logger, type Metrics, silentLogger, silentMetrics } from '../../../common/base/ports.js'
 import { LAST_VERSION } from '../../../common/base/version.js'
+import { syncDirectory } from '../directories.js'
 import { type LevelSizes, SMALL_LEVEL_SIZES } from '../sizing.js'
 import type { OpenedStateDb } from '../types.js'
 import { CorruptionFile, quarantineDirectory } from './corruption-file.js'
 import { type Level, LevelDb, openLevel } from './database.js'
 import { inspectDatabase } from './inspect.js'
 import { MARKERS_END, markerKey, tokenKey, tokenOf } from './reserved-keys.js'
-import { type LevelSyncer, realSyncer, syncDirectory, syncLogFiles } from './sync-files.js'
+import { type LevelSyncer, realSyncer, syncLogFiles } from './sync-files.js'
 
 /** How many bytes of tables are verified at startup. A background check (see scrub.ts) verifies the rest. */
 const STARTUP_VERIFY_BYTES = 512 * 1024 * 1024

@@ -3,9 +3,10 @@ import { copyFile, readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
+import { syncDirectory } from '../directories.js'
 import { correctBitFlips } from './log-format.js'
 import { CHUNK_BYTES, readChunk } from './manifest.js'
-import { realSyncer, syncDirectory } from './sync-files.js'
+import { realSyncer } from './sync-files.js'
 import { writeCurrent } from './write-manifest.js'
 
 /**

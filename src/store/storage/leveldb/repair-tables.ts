@@ -1,7 +1,8 @@
-import { link, mkdir, open, readFile } from 'node:fs/promises'
+import { link, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import { corruptionFromGap, mergeCorruption } from '../corruption.js'
+import { makeDurableDirectory, syncDirectory } from '../directories.js'
 import { readChangeLogRecord, readRecord } from '../state/read-record.js'
 import type { StateCorruption, StateExtent, StateGap } from '../types.js'
 import { isUnreadable } from '../unreadable.js'
@@ -9,7 +10,6 @@ import { quarantineDirectory } from './corruption-file.js'
 import { type LevelManifest, type LiveTable, tableName, userKey } from './manifest.js'
 import { type RebuiltTable, rebuildTable, tableOfKeys } from './rebuild-table.js'
 import { isReservedKey } from './reserved-keys.js'
-import { syncDirectory } from './sync-files.js'
 import type { BlockEntry } from './table-format.js'
 import { writeManifest, writeSynced } from './write-manifest.js'
 
@@ -95,7 +95,7 @@ export async function hasCorruptRecord(directory: string, table: LiveTable): Pro
 
 async function quarantine(directory: string, name: string): Promise<void> {
   const target = quarantineDirectory(directory)
-  await mkdir(target, { recursive: true, mode: 0o700 })
+  await makeDurableDirectory(target)
   await link(join(directory, name), join(target, name)).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error
   })

@@ -1,5 +1,6 @@
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { syncDirectory } from '../directories.js'
 
 /** The fsync operations that make LevelDB's files durable. Tests replace them. */
 export interface LevelSyncer {
@@ -34,14 +35,5 @@ async function syncData(path: string): Promise<void> {
     await file.datasync()
   } finally {
     await file.close()
-  }
-}
-
-export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r')
-  try {
-    await directory.sync()
-  } finally {
-    await directory.close()
   }
 }

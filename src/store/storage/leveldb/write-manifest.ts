@@ -1,9 +1,9 @@
 import { open, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ByteWriter } from '../../../common/protocol/log/bytes.js'
+import { syncDirectory } from '../directories.js'
 import { writeLogFile } from './log-format.js'
 import { type LevelManifest, type LiveTable, Tag } from './manifest.js'
-import { syncDirectory } from './sync-files.js'
 
 // Writes LevelDB's metadata files after a repair. The MANIFEST lists the table files that make up the database, and the
 // file CURRENT names the MANIFEST in use.
