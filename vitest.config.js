@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url'
 import { configDefaults, defineConfig } from 'vitest/config'
 import { BaseSequencer, parseCLI } from 'vitest/node'
 import { CompiledTests } from './tools/lib/compiled-tests.mjs'
-import { ALONE, CONVENTIONS, findTestFiles, ISOLATED, LONGEST, selectTests, TIERS } from './tools/lib/tiers.mjs'
+import { ALONE, CODECS, CONVENTIONS, findTestFiles, ISOLATED, LONGEST, selectTests, TIERS } from './tools/lib/tiers.mjs'
 
 const root = import.meta.dirname
 
@@ -58,6 +58,14 @@ const shared = {
 }
 const conventions = { ...settings, name: 'conventions', include: [CONVENTIONS], exclude, isolate: false }
 const isolated = { ...settings, name: 'isolated', include: ISOLATED, exclude: [...exclude, ...ALONE] }
+const withoutAddon = {
+  ...settings,
+  name: 'without-addon',
+  include: CODECS,
+  exclude,
+  isolate: false,
+  env: { ...settings.env, MSGPACKR_NATIVE_ACCELERATION_DISABLED: 'true' },
+}
 const alone = { ...settings, name: 'alone', include: ALONE, exclude, maxWorkers: 1, sequence: { groupOrder: 1 } }
 
 // Slow tests spend much of their time waiting for real elections and timeouts, so one more worker keeps the cores busy.
@@ -89,7 +97,7 @@ class LongestFirstSequencer extends BaseSequencer {
 const projects = [
   { test: conventions, plugins: [compiledTests.loadPlugin(), compiledTests.watchPlugin(), reportOmissions] },
   { test: shared, plugins: [compiledTests.loadPlugin()] },
-  ...(tier === 'unit' ? [] : [{ test: isolated, plugins: [compiledTests.loadPlugin()] }]),
+  ...(tier === 'unit' ? [] : [isolated, withoutAddon].map((test) => ({ test, plugins: [compiledTests.loadPlugin()] }))),
   ...(tier === 'full' ? [{ test: alone, plugins: [compiledTests.loadPlugin()] }] : []),
 ]
 

@@ -79,6 +79,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
       'src/app/model',
       'src/client/changes/after-version.ts',
       'src/client/cluster-id.ts',
+      'src/client/data/byte-order-marks.ts',
       'src/client/data/keys.ts',
       'src/client/scans/at-version.ts',
       'src/client/scans/cursor.ts',

@@ -83,6 +83,12 @@ export const LONGEST = [
   'test/app/http/help-desk.slow.test.ts',
 ]
 
+/** The tests of the codecs. They run a second time without msgpackr's native addon, which a bundled client lacks. */
+export const CODECS = [
+  'test/client/{byte-order-marks,collections,keys-and-values,values.property}.test.ts',
+  'test/app/runtime/routing/frame-validation.test.ts',
+]
+
 /** These need every core, and check what is served in time. They run one by one, after all other files. */
 export const ALONE = [
   'test/app/http/admission/deployed.full.test.ts',

@@ -4,7 +4,7 @@
  * - `value`: exactly one MessagePack item, as the `msgpack` codec stores it.
  * - `frame`: a message between app hosts, which encodes objects with msgpackr's record extension and never as maps.
  */
-type MsgpackFormat = 'value' | 'frame'
+export type MsgpackFormat = 'value' | 'frame'
 
 /**
  * Bounds the memory of a decoded frame, in which each item may become an object. Legitimate frames stay well below the
@@ -27,9 +27,15 @@ const TIMESTAMP_LENGTHS = [1, 4, 8, 12]
  * @throws Error with the reason, if the bytes are unsafe to decode.
  */
 export function checkMsgpack(bytes: Uint8Array, format: MsgpackFormat = 'value'): void {
-  const scanner = new MsgpackScanner(bytes, format)
-  if (format === 'value') scanner.scanValue()
-  else scanner.scanFrame()
+  new MsgpackScanner(bytes, format, null).scan()
+}
+
+/** Receives where a string's header and its UTF-8 bytes begin, and the number of those bytes. */
+type StringVisitor = (string: { headerOffset: number; offset: number; length: number }) => void
+
+/** Like {@link checkMsgpack}, and reports each string that has a length field, as all of over 31 bytes have. */
+export function visitMsgpackStrings(bytes: Uint8Array, format: MsgpackFormat, visit: StringVisitor): void {
+  new MsgpackScanner(bytes, format, visit).scan()
 }
 
 /** Like {@link checkMsgpack}, but returns whether the bytes pass. */
@@ -45,21 +51,28 @@ export function isSafeMsgpack(bytes: Uint8Array, format: MsgpackFormat): boolean
 class MsgpackScanner {
   readonly #bytes: Uint8Array
   readonly #format: MsgpackFormat
+  readonly #visitString: StringVisitor | null
   #offset = 0
 
-  constructor(bytes: Uint8Array, format: MsgpackFormat) {
+  constructor(bytes: Uint8Array, format: MsgpackFormat, visitString: StringVisitor | null) {
     this.#bytes = bytes
     this.#format = format
+    this.#visitString = visitString
   }
 
-  scanValue(): void {
+  scan(): void {
+    if (this.#format === 'value') this.#scanValue()
+    else this.#scanFrame()
+  }
+
+  #scanValue(): void {
     for (let pending = 1; pending > 0; pending--) pending += this.#item()
     const trailing = this.#bytes.length - this.#offset
     if (trailing > 0) throw new Error(`${trailing} bytes follow it`)
   }
 
   /** A record does not announce its number of fields, so the items of a frame are only counted. */
-  scanFrame(): void {
+  #scanFrame(): void {
     for (let items = 0; this.#offset < this.#bytes.length; items++) {
       if (items > FRAME_ITEMS_MAX) throw new Error(`it has more than ${FRAME_ITEMS_MAX} items`)
       this.#item()
@@ -79,7 +92,7 @@ class MsgpackScanner {
     if (code < 0xca) return this.#extension(code, this.#uint(1 << (code - 0xc7))) // ext
     if (code < 0xd4) return this.#skip(1 << (code & 3)) // float, uint, int
     if (code < 0xd9) return this.#extension(code, 1 << (code - 0xd4)) // fixext
-    if (code < 0xdc) return this.#skip(this.#uint(1 << (code - 0xd9))) // str
+    if (code < 0xdc) return this.#string(1 << (code - 0xd9)) // str
     const count = this.#uint(code % 2 === 0 ? 2 : 4)
     return code < 0xde ? this.#array(count) : this.#map(count) // array, map
   }
@@ -95,6 +108,13 @@ class MsgpackScanner {
     if (!hasTag || this.#format === 'frame') return items
     this.#skip(3)
     return items - 1
+  }
+
+  #string(lengthBytes: number): 0 {
+    const headerOffset = this.#offset - 1
+    const length = this.#uint(lengthBytes)
+    this.#visitString?.({ headerOffset, offset: this.#offset, length })
+    return this.#skip(length)
   }
 
   #map(pairs: number): number {

@@ -1,4 +1,5 @@
 import { Packr } from 'msgpackr'
+import { keepingByteOrderMarks } from '../../../client/data/byte-order-marks.js'
 import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { Envelope } from '../base/messages.js'
@@ -120,7 +121,9 @@ export class Channel implements HostConnectionEvents {
 export function decodeFrame(frame: Uint8Array): unknown[] {
   // Avoid `unpack`: on trailing bytes it serializes everything decoded into its error message, repeating every field
   // name, so a small frame could produce a huge string.
-  const [envelopes, ...more]: unknown[] = isSafeMsgpack(frame, 'frame') ? packr.unpackMultiple(frame) : []
+  const [envelopes, ...more]: unknown[] = isSafeMsgpack(frame, 'frame')
+    ? packr.unpackMultiple(keepingByteOrderMarks(frame, 'frame'))
+    : []
   if (more.length === 0 && Array.isArray(envelopes)) return envelopes
   throw new Error('its frame is malformed')
 }
