@@ -445,7 +445,10 @@ function kindOf(operation: BatchOperation): `${'put' | 'delete' | 'increment' | 
   )
 }
 
-/** Turns exceptions for wrong arguments into rejections, like all other errors. */
+/**
+ * Turns exceptions for wrong arguments into rejections, like all other errors. `Promise.try` would wrap the promise of
+ * every call in a second one.
+ */
 function rejectOnThrow<T>(action: () => Promise<T>): Promise<T> {
   try {
     return action()

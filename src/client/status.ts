@@ -179,11 +179,14 @@ export function mergeStatus(cluster: string, answers: readonly StatusAnswer[]): 
   for (const { info, status } of answers) {
     for (const replica of status?.replicas ?? []) {
       const { descriptor } = replica
-      let seen = seenRanges.get(descriptor.range)
-      if (seen === undefined) {
-        seen = { descriptor, leaderTerm: 0, leader: null, historyHeldMs: 0, isMerging: false, states: [] }
-        seenRanges.set(descriptor.range, seen)
-      }
+      const seen = seenRanges.getOrInsert(descriptor.range, {
+        descriptor,
+        leaderTerm: 0,
+        leader: null,
+        historyHeldMs: 0,
+        isMerging: false,
+        states: [],
+      })
       if (isNewer(descriptor, seen.descriptor)) seen.descriptor = descriptor
       if (replica.role === 'leader' && replica.term > seen.leaderTerm) {
         seen.leaderTerm = replica.term
@@ -286,11 +289,8 @@ export function locateRange(
   answers: readonly StatusAnswer[],
   range: RangeId,
 ): { newest: Descriptor | null; isAbsent: boolean } {
-  const replicas = new Map<RangeId, ReplicaStatus[]>()
-  for (const replica of answers.flatMap(({ status }) => status?.replicas ?? [])) {
-    const id = replica.descriptor.range
-    replicas.set(id, [...(replicas.get(id) ?? []), replica])
-  }
+  const reported = answers.flatMap(({ status }) => status?.replicas ?? [])
+  const replicas = Map.groupBy(reported, ({ descriptor }) => descriptor.range)
   const matches = replicas.get(range) ?? []
   const [newest = null] = matches
     .filter(({ hasState }) => hasState)

@@ -48,9 +48,8 @@ async function readNamespaces(context: SaverContext, threadId: string): Promise<
   for await (const { value: row } of context.db.scan<CheckpointRow>({ prefix, reverse: true })) {
     const { namespace, checkpointId, parentId } = row
     const channels = row.channels.map(({ name }) => name)
-    const summaries = namespaces.get(namespace) ?? []
+    const summaries = namespaces.getOrInsert(namespace, [])
     summaries.push({ threadId, namespace, checkpointId, parentId, channels, ...(await readDependencies(context, row)) })
-    namespaces.set(namespace, summaries)
   }
   return namespaces
 }
@@ -96,10 +95,8 @@ async function deleteUnusedChunks({ db, layout }: SaverContext, threadId: string
   while (unused.length > 0) await Promise.all(unused.splice(0, DELETES_PER_BATCH).map(deleteIfUnchanged))
 }
 
-async function readKeys(db: Holdfast, prefix: Tuple): Promise<{ key: Tuple; version: number }[]> {
-  const found = []
-  for await (const { key, version } of db.scan({ prefix, keysOnly: true })) found.push({ key: key as Tuple, version })
-  return found
+function readKeys(db: Holdfast, prefix: Tuple): Promise<{ key: Tuple; version: number }[]> {
+  return Array.fromAsync(db.scan({ prefix, keysOnly: true }), ({ key, version }) => ({ key: key as Tuple, version }))
 }
 
 async function deleteKeys(db: Holdfast, keys: readonly Tuple[]): Promise<void> {

@@ -58,9 +58,8 @@ export async function readInSnapshot(
   const head = await snapshot.getEntry<Head>(layout.head(key))
   if (head === undefined) return undefined
   const borrowed: PartSource = { getMany: (keys, options) => snapshot.getMany(keys, options), close: async () => {} }
-  const parts: Uint8Array[] = []
-  for await (const part of new Download({ layout, settings: BUCKET_SETTINGS }, key, head, borrowed)) parts.push(part)
-  return Buffer.concat(parts)
+  const download = new Download({ layout, settings: BUCKET_SETTINGS }, key, head, borrowed)
+  return Buffer.concat(await Array.fromAsync(download))
 }
 
 type DownloadContext = Pick<BucketContext, 'layout' | 'settings'>

@@ -59,8 +59,7 @@ const sweepers = new WeakMap<ClientCore, Map<string, { isDue: boolean }>>()
 /** Makes sure that a sweep begins after this call, unless the client is closed first. */
 export function requestSweep(context: BucketContext): void {
   const { core, layout } = context
-  const active = sweepers.get(core) ?? new Map<string, { isDue: boolean }>()
-  sweepers.set(core, active)
+  const active = sweepers.getOrInsertComputed(core, () => new Map())
   const existing = active.get(layout.name)
   if (existing !== undefined) {
     existing.isDue = true

@@ -72,14 +72,9 @@ export class WriteFences {
   add(request: FenceRequest): void {
     const fence: Fence = { ...request, waiters: new Set() }
     this.#byWrite.set(fence.write, fence)
-    for (const key of fence.keys) {
-      const fences = this.#byKey.get(key) ?? new Set()
-      fences.add(fence)
-      this.#byKey.set(key, fences)
-    }
+    for (const key of fence.keys) this.#byKey.getOrInsertComputed(key, () => new Set()).add(fence)
     const { range, span } = fence.range
-    const queue = this.#queues.get(range) ?? { span, unsent: new Set(), running: 0, isAnswering: false }
-    this.#queues.set(range, queue)
+    const queue = this.#queues.getOrInsert(range, { span, unsent: new Set(), running: 0, isAnswering: false })
     queue.unsent.add(fence)
     // The write is only now ending, and a push that fails at once must not re-enter the code that ends it.
     if (queue.running === 0) this.#sendAfter(0, range, queue)

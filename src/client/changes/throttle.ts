@@ -36,8 +36,7 @@ export class WatchThrottle {
     const { clock, limits } = this.#deps
     const wait = { timeoutMs: parseDuration(call.timeout ?? limits.timeoutMsMax), signal: call.signal }
     const range = this.#rangeOf(key)
-    const permits = this.#byRange.get(range) ?? new Semaphore(this.#permitsPerRange, clock)
-    this.#byRange.set(range, permits)
+    const permits = this.#byRange.getOrInsertComputed(range, () => new Semaphore(this.#permitsPerRange, clock))
     if (!permits.tryAcquire()) await permits.acquire(wait)
     try {
       if (range !== null || this.#rangeOf(key) === null) return await this.#total.run(wait, send)

@@ -123,8 +123,7 @@ export class Contender {
 
   #avoidQueue(): void {
     this.#queue = null
-    const denied = deniedQueues.get(this.#core) ?? new BoundedSet<Key>(DENIED_QUEUES_MAX)
-    deniedQueues.set(this.#core, denied.add(this.#request.key))
+    deniedQueues.getOrInsertComputed(this.#core, () => new BoundedSet(DENIED_QUEUES_MAX)).add(this.#request.key)
   }
 }
 

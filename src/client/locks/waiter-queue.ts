@@ -26,8 +26,7 @@ export class WaiterQueue {
 
   /** Call `run` on the result at once: a queue is forgotten when its last waiter leaves. */
   static of(core: ClientCore, key: Key): WaiterQueue {
-    if (!queuesByClient.has(core)) queuesByClient.set(core, new Map())
-    return queuesByClient.get(core)!.get(key) ?? new WaiterQueue(core, key)
+    return queuesByClient.getOrInsertComputed(core, () => new Map()).get(key) ?? new WaiterQueue(core, key)
   }
 
   /** Calls `acquire` once all earlier waiters have acquired the lock or given up. */
@@ -35,10 +34,7 @@ export class WaiterQueue {
     if (this.#core.limits.exceeds('clientRequestsWaitingMax', this.#waiters.size))
       throw new HoldfastError('OVERLOADED', `too many calls are waiting for the lock ${formatKey(this.#key)}`)
     const queues = queuesByClient.get(this.#core)!.set(this.#key, this)
-    let wake = (): void => {}
-    const woken = new Promise<void>((resolve) => {
-      wake = resolve
-    })
+    const { promise: woken, resolve: wake } = Promise.withResolvers<void>()
     const unsubscribe = onAbort(signal, wake)
     try {
       if (this.#waiters.add(wake).size > 1) await woken

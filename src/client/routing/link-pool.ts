@@ -210,12 +210,7 @@ export class LinkPool {
   }
 
   #linkAt(address: string): NodeLink {
-    let link = this.#byAddress.get(address)
-    if (link === undefined) {
-      link = new NodeLink(address, this.#deps, this.#owner)
-      this.#byAddress.set(address, link)
-    }
-    return link
+    return this.#byAddress.getOrInsertComputed(address, () => new NodeLink(address, this.#deps, this.#owner))
   }
 }
 

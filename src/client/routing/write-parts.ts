@@ -47,8 +47,7 @@ export function writePartsOf(
   const partFor = (key: Key): WritePart | null => {
     const route = routes.find(key)
     if (route === null) return null
-    if (!parts.has(route)) parts.set(route, { route, conditions: [], writes: [] })
-    return parts.get(route)!
+    return parts.getOrInsertComputed(route, () => ({ route, conditions: [], writes: [] }))
   }
   const home = homeWriteOf(body.writes)
   if (home !== undefined) partFor(home.key)

@@ -21,12 +21,11 @@ const duplicatesByAttempt = processWide('tableDuplicates', new WeakMap<Transacti
  * them, as when two rows swap their values. The commit fails if any is left.
  */
 export function duplicatesOf(tx: TransactionAttempt): Map<Key, Duplicate> {
-  const known = duplicatesByAttempt.get(tx)
-  if (known !== undefined) return known
-  const duplicates = new Map<Key, Duplicate>()
-  duplicatesByAttempt.set(tx, duplicates)
-  tx.hooks.beforeCommit(() => expectNoDuplicates(duplicates))
-  return duplicates
+  return duplicatesByAttempt.getOrInsertComputed(tx, () => {
+    const duplicates = new Map<Key, Duplicate>()
+    tx.hooks.beforeCommit(() => expectNoDuplicates(duplicates))
+    return duplicates
+  })
 }
 
 export function expectNoDuplicates(duplicates: ReadonlyMap<Key, Duplicate>): void {

@@ -53,8 +53,7 @@ export class StoredTables {
     { table, key, row }: { readonly table: string; readonly key: Tuple; readonly row: unknown },
     { overwrite, dryRun }: { readonly overwrite: boolean; readonly dryRun: boolean },
   ): Promise<ExistingRow> {
-    if (!this.#tables.has(table)) this.#tables.set(table, this.#open(table))
-    const { layout, descriptors } = await this.#tables.get(table)!
+    const { layout, descriptors } = await this.#tables.getOrInsertComputed(table, () => this.#open(table))
     const actualKey = layout.primaryKeyOf(layout.parse(row))
     if (!isSameTuple(actualKey, key)) {
       const problem = `the row ${formatRowKey(key)} of table ${table} has the key fields ${formatRowKey(actualKey)}`

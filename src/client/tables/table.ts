@@ -122,8 +122,8 @@ class UntypedTable {
 
   #join(tx: TransactionAttempt): TableTransaction {
     const { core } = tx.hooks
-    if (!this.#descriptors.has(core)) this.#descriptors.set(core, new DescriptorCache(core, this.#layout))
-    return new TableTransaction(tx, this.#layout, this.#descriptors.get(core)!)
+    const descriptors = this.#descriptors.getOrInsertComputed(core, () => new DescriptorCache(core, this.#layout))
+    return new TableTransaction(tx, this.#layout, descriptors)
   }
 
   #reads(readerOf: (index: DefinedIndex | null) => AnyIndex) {

@@ -5,7 +5,8 @@ const subscriptions = new WeakMap<AbortSignal, { readonly callbacks: Set<() => v
  * happens if the signal has already aborted.
  *
  * Use this for every signal that comes from a user. All subscribers of a signal share one event listener, because Node
- * prints a MaxListenersExceededWarning above ten, and raising that limit would hide leaks in the user's own code.
+ * searches a signal's listeners whenever one is added or removed, and thousands of calls may share a signal. Even with
+ * few subscribers, this is several times as fast as `events.addAbortListener`.
  */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => {}

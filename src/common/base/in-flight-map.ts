@@ -8,7 +8,7 @@ const DELETIONS_PER_ENTRY = 8
  * A plain `Map` makes V8 promote such entries to the old generation. Deletions cause regular rehashing, and once a
  * map's hash table is in the old generation, each new table is allocated there too. The discarded tables keep their
  * entries alive until the next full collection. Copying the map now and then moves its table back to the young
- * generation. On Node 20, that saves a busy client about a third of its CPU time.
+ * generation. On Node 26, an entry then costs less than half of the CPU time that it does in a plain `Map`.
  */
 export class InFlightMap<K, V> {
   #entries = new Map<K, V>()

@@ -44,8 +44,7 @@ export function partsOf(schema: Schema): SchemaParts {
 
 /** Returns false only if the schema is known to have no transforms, at any depth. */
 export function mayTransform(schema: Schema): boolean {
-  if (!transformingSchemas.has(schema)) transformingSchemas.set(schema, !isPlain(schema))
-  return transformingSchemas.get(schema)!
+  return transformingSchemas.getOrInsertComputed(schema, () => !isPlain(schema))
 }
 
 function isPlain(schema: Schema): boolean {

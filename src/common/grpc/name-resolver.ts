@@ -23,9 +23,9 @@ const pendingLookups = new Map<string, Promise<LookupAddress[]>>()
  * is unresponsive.
  */
 export function lookUp(host: string): Promise<LookupAddress[]> {
-  const lookup = pendingLookups.get(host) ?? dns.lookup(host, { all: true }).finally(() => pendingLookups.delete(host))
-  pendingLookups.set(host, lookup)
-  return lookup
+  return pendingLookups.getOrInsertComputed(host, () =>
+    dns.lookup(host, { all: true }).finally(() => pendingLookups.delete(host)),
+  )
 }
 
 /**

@@ -69,11 +69,7 @@ export class TlsAcceptor {
   /** A distant client needs several round trips, in which a flood from one address would make its handshake the oldest. */
   #handshakeToEvict(): string {
     const clients = new Map<string | undefined, { readonly oldest: string; count: number }>()
-    for (const [name, { client }] of this.#handshakes) {
-      const pending = clients.get(client) ?? { oldest: name, count: 0 }
-      pending.count++
-      clients.set(client, pending)
-    }
+    for (const [name, { client }] of this.#handshakes) clients.getOrInsert(client, { oldest: name, count: 0 }).count++
     return [...clients.values()].reduce((most, each) => (each.count > most.count ? each : most)).oldest
   }
 

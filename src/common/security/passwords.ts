@@ -60,8 +60,8 @@ export class PasswordHasher {
       .update(JSON.stringify([login, hash]))
       .digest('base64')
     if (this.#verified.has(name)) return true
-    const attempt = this.#attempts.get(name) ?? this.#check(login.password, hash ?? '', from.replace(/:\d+$/, ''))
-    this.#attempts.set(name, attempt)
+    const check = () => this.#check(login.password, hash ?? '', from.replace(/:\d+$/, ''))
+    const attempt = this.#attempts.getOrInsertComputed(name, check)
     if (await attempt) this.#verified.add(name)
     return attempt
   }

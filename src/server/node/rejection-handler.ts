@@ -7,21 +7,18 @@ import type { Logger } from '../../common/base/ports.js'
  * acknowledged writes, so it is not safe to continue.
  */
 export class RejectionHandler {
+  readonly #closed = Promise.withResolvers<HoldfastError>()
   /** Resolves with the reason once a rejection has stopped the node. A normal shutdown leaves it pending. */
-  readonly closed: Promise<HoldfastError>
+  readonly closed: Promise<HoldfastError> = this.#closed.promise
   readonly #dataDir: string
   readonly #logger: Logger
   readonly #stop: () => Promise<void>
-  #resolve: (error: HoldfastError) => void = () => {}
   #isStopping = false
 
   constructor({ dataDir, logger }: { dataDir: string; logger: Logger }, stop: () => Promise<void>) {
     this.#dataDir = dataDir
     this.#logger = logger
     this.#stop = stop
-    this.closed = new Promise((resolve) => {
-      this.#resolve = resolve
-    })
   }
 
   /**
@@ -37,6 +34,6 @@ export class RejectionHandler {
       { cause: rejection },
     )
     this.#logger.log('error', `rejected by the cluster: ${error.message}`)
-    void this.#stop().then(() => this.#resolve(error))
+    void this.#stop().then(() => this.#closed.resolve(error))
   }
 }

@@ -20,11 +20,8 @@ export class SpanIndex<T extends Span> {
 
   add(item: T): void {
     const prefix = prefixOf(item)
-    const byPrefix = this.#byPrefixLength.get(prefix.length) ?? new Map<string, Set<T>>()
-    const bucket = byPrefix.get(prefix) ?? new Set()
-    bucket.add(item)
-    byPrefix.set(prefix, bucket)
-    this.#byPrefixLength.set(prefix.length, byPrefix)
+    const byPrefix = this.#byPrefixLength.getOrInsertComputed(prefix.length, () => new Map())
+    byPrefix.getOrInsertComputed(prefix, () => new Set()).add(item)
     this.#items.add(item)
   }
 

@@ -153,10 +153,8 @@ function nextSteps(claims: readonly Claim[], empty: readonly NodeStep[]): readon
 
 /** The surviving replicas of each range, newest first. */
 function byRange(inventories: readonly NodeInventory[]): readonly (readonly Survivor[])[] {
-  const ranges = new Map<RangeId, Survivor[]>()
   const all = inventories.flatMap(({ node, replicas }) => replicas.map((replica) => ({ ...replica, node })))
-  for (const each of all.sort(newestFirst)) ranges.set(rangeOf(each), [...(ranges.get(rangeOf(each)) ?? []), each])
-  return [...ranges.values()]
+  return [...Map.groupBy(all.sort(newestFirst), rangeOf).values()]
 }
 
 function newestFirst(a: Survivor, b: Survivor): number {

@@ -125,17 +125,13 @@ async function readBestEffort(path: string): Promise<Buffer | null> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
     if (!isUnreadable(error)) throw error
   }
-  const file = await open(path)
-  try {
-    const bytes = Buffer.alloc((await file.stat()).size)
-    for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
-      const length = Math.min(SECTOR_BYTES, bytes.length - offset)
-      await file.read(bytes, offset, length, offset).catch((error: unknown) => {
-        if (!isUnreadable(error)) throw error
-      })
-    }
-    return bytes
-  } finally {
-    await file.close()
+  await using file = await open(path)
+  const bytes = Buffer.alloc((await file.stat()).size)
+  for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
+    const length = Math.min(SECTOR_BYTES, bytes.length - offset)
+    await file.read(bytes, offset, length, offset).catch((error: unknown) => {
+      if (!isUnreadable(error)) throw error
+    })
   }
+  return bytes
 }

@@ -109,7 +109,7 @@ export class EmptySpans {
 
   /** Caches those parts of a span that are not cached yet. */
   #add(storage: StorageId, span: EmptySpan): void {
-    const spans = this.#spans.get(storage) ?? []
+    const spans = this.#spans.getOrInsert(storage, [])
     const from = Math.max(0, countStartingBelow(spans, span.start) - 1)
     const parts = difference(span, spans.slice(from, countStartingBelow(spans, span.end)))
     for (const { start, end } of parts) {
@@ -117,7 +117,6 @@ export class EmptySpans {
       spans.splice(countStartingBelow(spans, start), 0, { start, end, since: span.since, deleted, lastUse: this.#uses })
     }
     this.#count += parts.length
-    this.#spans.set(storage, spans)
   }
 
   #split(storage: StorageId, key: Key): void {

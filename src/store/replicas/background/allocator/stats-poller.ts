@@ -46,8 +46,7 @@ export class StatsPoller {
     this.#polls++
     for (const node of nodes) {
       const silentBeforeMs = this.#polls === 1 ? this.#silentMs(node) : 0
-      const polled = this.#nodes.get(node) ?? { stats: null, missed: 0, silentBeforeMs, joiningUntil: 0 }
-      this.#nodes.set(node, polled)
+      const polled = this.#nodes.getOrInsert(node, { stats: null, missed: 0, silentBeforeMs, joiningUntil: 0 })
       polled.missed++
       send(node, { type: 'statsRequest', poll: this.#polls, lastReceived: polled.stats?.poll ?? 0 })
     }

@@ -176,11 +176,8 @@ export class ReplicaCreator {
   }
 
   #nonceOf(descriptor: Descriptor): number {
-    const known = this.#nonces.get(descriptor.range)
-    if (known !== undefined) return known.nonce
-    const nonce = randomBelow(this.#deps.random, 2 ** 48)
-    this.#nonces.set(descriptor.range, { nonce, descriptor })
-    return nonce
+    const create = () => ({ nonce: randomBelow(this.#deps.random, 2 ** 48), descriptor })
+    return this.#nonces.getOrInsertComputed(descriptor.range, create).nonce
   }
 }
 

@@ -65,13 +65,8 @@ export class OrphanedData {
 }
 
 function groupByStorage(listed: Replica['referencedStorages']): Map<StorageId, readonly Span[]> {
-  const slices = new Map<StorageId, Span[]>()
-  for (const { storage, span } of listed) {
-    const spans = slices.get(storage)
-    if (spans === undefined) slices.set(storage, [span])
-    else spans.push(span)
-  }
-  return new Map([...slices].map(([storage, spans]) => [storage, mergeSpans(spans)]))
+  const groups = Map.groupBy(listed, ({ storage }) => storage)
+  return new Map([...groups].map(([storage, slices]) => [storage, mergeSpans(slices.map(({ span }) => span))]))
 }
 
 /**

@@ -93,11 +93,8 @@ class ChangeLogReads {
     this.#state = state
     this.#replays = replays
     this.#done = done
-    for (const { range } of replays.flatMap(({ slices }) => slices)) {
-      const log = this.#logs.get(range) ?? { neededBy: 0, waiting: [] }
-      log.neededBy++
-      this.#logs.set(range, log)
-    }
+    for (const { range } of replays.flatMap(({ slices }) => slices))
+      this.#logs.getOrInsert(range, { neededBy: 0, waiting: [] }).neededBy++
   }
 
   start(): void {

@@ -56,11 +56,12 @@ export class FollowerReads {
    * Queues a read, to be served at the end of this loop iteration at the earliest. Returns false if the queue is full.
    */
   enqueue(replica: Replica, read: PendingRead, minVersion: Version): boolean {
-    let reads = this.#ranges.get(replica)
-    if (reads === undefined) {
-      reads = { waiting: [], bytes: 0, requestedVersion: null, ticksSinceRequest: 0 }
-      this.#ranges.set(replica, reads)
-    }
+    const reads = this.#ranges.getOrInsert(replica, {
+      waiting: [],
+      bytes: 0,
+      requestedVersion: null,
+      ticksSinceRequest: 0,
+    })
     if (this.#deps.limits.exceeds('rangeReadBytesMax', reads.bytes + read.bytes)) return false
     reads.bytes += read.bytes
     reads.waiting.push({ read, minVersion })

@@ -148,16 +148,9 @@ export class LockWaits {
   }
 
   #queueOf(replica: Replica): LockQueue {
-    let queue = this.#queues.get(replica)
-    if (queue === undefined) {
-      queue = new LockQueue(replica, {
-        limits: this.#deps.limits,
-        resolver: this.#deps.resolver,
-        shed: (waiter, lock) => this.#shed(waiter, lock),
-      })
-      this.#queues.set(replica, queue)
-    }
-    return queue
+    const { limits, resolver } = this.#deps
+    const create = () => new LockQueue(replica, { limits, resolver, shed: (waiter, lock) => this.#shed(waiter, lock) })
+    return this.#queues.getOrInsertComputed(replica, create)
   }
 
   /** The error names only a key of the request, because the caller may have no right to see the transaction's. */

@@ -273,16 +273,11 @@ export class Resolver {
   }
 
   #timesOf(lock: Lock): LockTimes {
-    let times = this.#locks.get(lock)
-    if (times === undefined) {
-      times = { seenMs: this.#deps.monotonicMs(), pushedMs: null }
-      this.#locks.set(lock, times)
-    }
-    return times
+    return this.#locks.getOrInsertComputed(lock, () => ({ seenMs: this.#deps.monotonicMs(), pushedMs: null }))
   }
 
   #markForgettable(replica: Replica, { version }: CommitRecord): void {
-    this.#forgettable.set(replica, (this.#forgettable.get(replica) ?? new Set<Version>()).add(version))
+    this.#forgettable.getOrInsertComputed(replica, () => new Set()).add(version)
   }
 
   #forget(replica: Replica): void {
