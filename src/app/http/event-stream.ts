@@ -107,6 +107,5 @@ function begin(exchange: Exchange): Promise<void> {
 /** Watched values are frozen, and share their unchanged parts. So only the parts that have changed are converted. */
 function jsonFormOf(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return valueToJson(value)
-  if (!jsonForms.has(value)) jsonForms.set(value, objectToJson(value, jsonFormOf))
-  return jsonForms.get(value)
+  return jsonForms.getOrInsertComputed(value, () => objectToJson(value, jsonFormOf))
 }

@@ -331,8 +331,7 @@ async function serveList({ app, exchange, access, workflow, query }: RunContext)
     after: cursor === undefined ? undefined : parseRunCursor(cursor),
     limit: PAGE_RUNS,
   })
-  const runs: RunSummary[] = []
-  for await (const run of page) runs.push(run)
+  const runs = await Array.fromAsync(page)
   const last = runs[PAGE_RUNS - 1]
   await exchange.sendJson(200, { runs, cursor: last === undefined ? null : `${last.updatedAt}:${last.id}` })
 }

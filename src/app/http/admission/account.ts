@@ -100,11 +100,9 @@ export class Account<Member> {
 
   /** Counts a watch of a feed, until the returned function is called. The feed itself counts until it is swept. */
   watch({ entity, view, bytes }: Feed): (nowMs: number) => void {
-    const feeds = this.#feeds.get(entity) ?? new Map<string, HeldFeed>()
-    const feed = feeds.get(view) ?? { bytes, watches: 0, usedMs: 0 }
+    const feeds = this.#feeds.getOrInsertComputed(entity, () => new Map())
     if (!feeds.has(view)) this.held.bytes += bytes
-    feeds.set(view, feed)
-    this.#feeds.set(entity, feeds)
+    const feed = feeds.getOrInsert(view, { bytes, watches: 0, usedMs: 0 })
     feed.watches++
     return (nowMs) => {
       feed.watches--
@@ -120,9 +118,8 @@ export class Account<Member> {
 
   /** Counts a watch of a live entity, until the returned function is called. Its ticks count until it is swept. */
   keepTicking({ name, ticksPerSecond, lingerMs }: LiveEntity): (nowMs: number) => void {
-    const entity = this.#liveEntities.get(name) ?? { ticksPerSecond, watches: 0, stopsAtMs: 0 }
     if (!this.#liveEntities.has(name)) this.#ticksPerSecond += ticksPerSecond
-    this.#liveEntities.set(name, entity)
+    const entity = this.#liveEntities.getOrInsert(name, { ticksPerSecond, watches: 0, stopsAtMs: 0 })
     entity.watches++
     return (nowMs) => {
       entity.watches--

@@ -87,10 +87,7 @@ export class Admission implements Ledger {
 
   refuse({ scope, quota }: Account<Ticket>, limit: LimitName): HoldfastError {
     this.#deps.metrics?.onClientLimit(scope, limit)
-    const key = `${scope} ${limit}`
-    const error = this.#refusals.get(key) ?? refusalOf(scope, limit, quota)
-    this.#refusals.set(key, error)
-    return error
+    return this.#refusals.getOrInsertComputed(`${scope} ${limit}`, () => refusalOf(scope, limit, quota))
   }
 
   freeWatchesOf(account: Account<Ticket>): number {

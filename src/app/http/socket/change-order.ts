@@ -23,10 +23,7 @@ export class ChangeOrder {
 
   /** Registers a change, and returns the function to call when it has been answered. */
   begin(n: number): (answer: Answer) => void {
-    let resolve: (answer: Answer) => void
-    const answered = new Promise<Answer>((onAnswered) => {
-      resolve = onAnswered
-    })
+    const { promise: answered, resolve } = Promise.withResolvers<Answer>()
     this.#open.set(n, answered)
     return (answer) => {
       this.#open.delete(n)

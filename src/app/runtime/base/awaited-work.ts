@@ -117,7 +117,7 @@ export class AwaitedWork {
    */
   track(subject: WorkSubject, run: () => void, awaitedBy?: VisitorWait): () => void {
     const name = subjectNameOf(subject)
-    const pieces = this.#piecesBySubject.get(name) ?? new Set()
+    const pieces = this.#piecesBySubject.getOrInsertComputed(name, () => new Set())
     const runOnce = () => {
       piece.run = null
       pieces.delete(piece)
@@ -126,7 +126,6 @@ export class AwaitedWork {
     }
     const piece: Piece = awaitedBy === undefined ? { run: runOnce, subject: name } : { run: runOnce }
     pieces.add(piece)
-    this.#piecesBySubject.set(name, pieces)
     const wait = awaitedBy === undefined ? this.#waitsBySubject.get(name) : this.#waitFor(awaitedBy)
     if (wait !== undefined) this.#push(wait, piece)
     return () => piece.run?.()

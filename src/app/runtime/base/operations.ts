@@ -143,12 +143,9 @@ export class OperationStats {
   }
 
   #add({ kind, type, name }: Operation): Tally {
-    const byType = this.#index.get(kind) ?? new Map<string, Map<string, Tally>>()
-    const byName = byType.get(type) ?? new Map<string, Tally>()
+    const byType = this.#index.getOrInsert(kind, new Map())
     const tally = new Tally()
-    byName.set(name, tally)
-    byType.set(type, byName)
-    this.#index.set(kind, byType)
+    byType.getOrInsert(type, new Map()).set(name, tally)
     this.#tallies.set({ kind, type, name }, tally)
     return tally
   }

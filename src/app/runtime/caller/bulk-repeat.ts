@@ -62,13 +62,12 @@ async function applyInTurn(change: BulkChange, ids: readonly string[]): Promise<
 }
 
 async function select(change: BulkChange, filter: EndedFilter): Promise<Selection> {
-  const runs: RunSummary[] = []
-  for await (const run of searchRuns(change.context.db, change.workflow, [filter.status], filter)) runs.push(run)
+  const runs = await Array.fromAsync(searchRuns(change.context.db, change.workflow, [filter.status], filter))
   const selection: Selection = { unordered: [], queues: new Map() }
   await forEachConcurrently(runs, async (summary) => {
     const queue = queueOf(await maybeReadRun(change, summary.id))
     if (queue === undefined) selection.unordered.push(summary.id)
-    else addToGroup(selection.queues, queue, summary)
+    else selection.queues.getOrInsert(queue, []).push(summary)
   })
   return selection
 }
@@ -103,7 +102,7 @@ async function readFirstStart(change: BulkChange, id: string): Promise<FirstStar
 function inStartOrder(starts: readonly FirstStart[]): string[] {
   const byTime = starts.toSorted((a, b) => a.timeMs - b.timeMs)
   const bySender = new Map<string, (MessagePosition & { readonly id: string })[]>()
-  for (const { id, message } of byTime) if (message) addToGroup(bySender, message.sender, { id, ...message })
+  for (const { id, message } of byTime) if (message) bySender.getOrInsert(message.sender, []).push({ id, ...message })
   // The first message of each sender comes last, so that `pop` takes it first.
   for (const sent of bySender.values()) sent.sort((a, b) => b.revision - a.revision || b.position - a.position)
   return byTime.map(({ id, message }) => (message === undefined ? id : bySender.get(message.sender)!.pop()!.id))
@@ -145,10 +144,4 @@ function maybeReadRun(change: BulkChange, id: string): Promise<RunState | undefi
 function queueOf(run: RunState | undefined): string | undefined {
   const ordered = run?.limits?.find(isOrdered)
   return run && ordered && limiterIdOf(ordered, run.fairnessKey)
-}
-
-function addToGroup<T>(groups: Map<string, T[]>, name: string, item: T): void {
-  const group = groups.get(name)
-  if (group === undefined) groups.set(name, [item])
-  else group.push(item)
 }

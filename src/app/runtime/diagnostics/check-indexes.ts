@@ -65,7 +65,7 @@ export class IndexCheck {
   }
 
   addRecorded(id: string, indexId: number, entries: Entries): void {
-    this.#recorded.set(id, (this.#recorded.get(id) ?? new Map()).set(indexId, entries))
+    this.#recorded.getOrInsertComputed(id, () => new Map()).set(indexId, entries)
   }
 
   /** Checks an entity that exists. `checked` is null if it cannot be loaded, in which case it keeps any entries. */

@@ -21,7 +21,7 @@ export class IntentCheck {
 
   addRow(key: RowKey): void {
     const row = parseIntentKey(key)
-    this.#rows.set(row.id, [...(this.#rows.get(row.id) ?? []), row])
+    this.#rows.getOrInsert(row.id, []).push(row)
   }
 
   /** Yields the problems of one entity. */

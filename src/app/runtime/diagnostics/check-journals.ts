@@ -31,8 +31,7 @@ export class JournalCheck {
   /** The rows of a round must be added together. */
   addRow(key: RowKey, value: unknown): void {
     const { id, startedAt, round, kind, index } = parseJournalKey(key)
-    const rounds = this.#rounds.get(id) ?? []
-    this.#rounds.set(id, rounds)
+    const rounds = this.#rounds.getOrInsert(id, [])
     if (rounds.at(-1)?.startedAt !== startedAt || rounds.at(-1)!.round !== round)
       rounds.push({ startedAt, round, rows: new Map(), values: new Set(), spilled: [] })
     const stored = rounds.at(-1)!

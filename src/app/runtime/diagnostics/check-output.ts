@@ -28,8 +28,7 @@ export class OutputCheck {
 
   /** Throws if the row cannot be decoded. */
   addRow(id: string, last: OutputPosition, value: unknown): void {
-    const stream = this.#streams.get(id) ?? { revision: last[0], earliest: null }
-    this.#streams.set(id, stream)
+    const stream = this.#streams.getOrInsert(id, { revision: last[0], earliest: null })
     const segments = segmentsOf(value)
     if (comparePositions(lastPositionOf(segments.at(-1)!), last) !== 0)
       this.#report(id, `its output row ${last.join()} does not end at that position`)

@@ -55,10 +55,8 @@ export class BlockingHandlers {
     if (userCode.timeLimit === undefined || this.#isReading) return
     this.#isReading = true
     try {
-      const handlers = []
-      for await (const { key } of db.scan({ prefix: keys.blockingHandlers(this.#app), keysOnly: true }))
-        handlers.push(parseBlockingHandlerKey(key))
-      this.#handlers = handlers
+      const rows = db.scan({ prefix: keys.blockingHandlers(this.#app), keysOnly: true })
+      this.#handlers = await Array.fromAsync(rows, ({ key }) => parseBlockingHandlerKey(key))
     } catch {
       // The old list stays until the next refresh.
     } finally {

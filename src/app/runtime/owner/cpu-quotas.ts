@@ -67,8 +67,7 @@ export class CpuQuotas {
       // CPU time includes other threads, and elapsed time includes breakpoints and other processes.
       const usedMs = Math.min(userCode.cpuTimeMs() - startCpuMs, clock.monotonicMs() - startMs)
       for (const { key, msPerSecond } of accounts) {
-        const bucket = this.#buckets.get(key) ?? new TokenBucket(RATE)
-        this.#buckets.set(key, bucket)
+        const bucket = this.#buckets.getOrInsertComputed(key, () => new TokenBucket(RATE))
         bucket.refill(startMs)
         bucket.take((1_000 * usedMs) / msPerSecond)
       }

@@ -49,7 +49,7 @@ export class OutgoingHandovers {
    */
   add(shard: Shard, ...waiting: (() => void)[]): void {
     if (shard.phase !== 'owned') return this.#release(shard, waiting)
-    this.#queue.set(shard, [...(this.#queue.get(shard) ?? []), ...waiting])
+    this.#queue.getOrInsert(shard, []).push(...waiting)
     if (this.#endMs !== null) return
     this.#endMs = this.#clock.monotonicMs() + TOTAL_MS.staying
     this.#clock.defer(() => this.#releaseNext())

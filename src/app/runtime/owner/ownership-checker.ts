@@ -69,9 +69,7 @@ export class OwnershipChecker {
    */
   confirm(shard: ShardServices, action: () => void): void {
     if (this.#waiting.size === 0) this.#ports.clock.defer(() => void this.#runRound())
-    const actions = this.#waiting.get(shard)
-    if (actions === undefined) this.#waiting.set(shard, [action])
-    else actions.push(action)
+    this.#waiting.getOrInsert(shard, []).push(action)
   }
 
   /** Reads the record of each shard. A range without a leader delays the other results only briefly. */

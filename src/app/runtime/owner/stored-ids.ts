@@ -72,10 +72,8 @@ export class StoredIds {
     const start = keys.entity({ shard, id: this.#scannedUpTo === null ? '' : `${this.#scannedUpTo}\0` })
     // The shard's other rows have a nested tuple in place of an id, which sorts after every string.
     const end = [...keys.shardRecord(shard), []]
-    const ids: string[] = []
-    for await (const { key } of host.ports.db.scan({ start, end, limit: host.ports.limits.idScanRows, keysOnly: true }))
-      ids.push(parseLogKey(key).id)
-    return ids
+    const rows = host.ports.db.scan({ start, end, limit: host.ports.limits.idScanRows, keysOnly: true })
+    return Array.fromAsync(rows, ({ key }) => parseLogKey(key).id)
   }
 
   #onPage(idOfEachRow: readonly string[]): void {

@@ -104,8 +104,8 @@ export async function deleteGuarded(db: Holdfast, span: KeySpan, guard: Guard): 
 async function deleteOnce(db: Holdfast, span: KeySpan, guard: Guard): Promise<number> {
   let count = 0
   for (let { start } = span; ;) {
-    const page: RowKey[] = []
-    for await (const { key } of db.scan({ ...span, start, limit: PAGE_ROWS, keysOnly: true })) page.push(key as RowKey)
+    const rows = db.scan({ ...span, start, limit: PAGE_ROWS, keysOnly: true })
+    const page = await Array.fromAsync(rows, ({ key }) => key as RowKey)
     const deletes = page.filter((key) => !isEqualValue(key, guard.check)).map((key) => ({ delete: key }))
     if (deletes.length > 0) await commitGuarded(db, guard, deletes)
     count += deletes.length

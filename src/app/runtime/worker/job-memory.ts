@@ -91,9 +91,7 @@ export class JobMemory {
 
   /** Has `resumeWaiting` call `resume` once the job has room for a step, unless the job is released first. */
   whenRoom(task: string, job: object, resume: () => void): void {
-    const waiting = this.#waiting.get(task) ?? new Map()
-    waiting.set(job, resume)
-    this.#waiting.set(task, waiting)
+    this.#waiting.getOrInsertComputed(task, () => new Map()).set(job, resume)
   }
 
   get hasWaiting(): boolean {

@@ -127,9 +127,7 @@ export class EntryCache {
   }
 
   #computed(spec: IndexSpec): ComputedEntries {
-    const computed = this.#known.get(spec) ?? computeEntries(spec, this.#state.value)
-    this.#known.set(spec, computed)
-    return computed
+    return this.#known.getOrInsertComputed(spec, () => computeEntries(spec, this.#state.value))
   }
 }
 

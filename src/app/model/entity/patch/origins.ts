@@ -141,11 +141,7 @@ class Matcher {
   #freePositionsBy(keyFor: (part: unknown) => unknown): Map<unknown, number[]> {
     const positions = new Map<unknown, number[]>()
     for (let at = this.#before.length - 1; at >= 0; at--) {
-      if (this.#isTaken[at]) continue
-      const key = keyFor(this.#before[at])
-      const others = positions.get(key)
-      if (others === undefined) positions.set(key, [at])
-      else others.push(at)
+      if (!this.#isTaken[at]) positions.getOrInsert(keyFor(this.#before[at]), []).push(at)
     }
     return positions
   }

@@ -54,11 +54,7 @@ export function hasKeptAll(sent: unknown, parsed: unknown): boolean {
 function hashFields(sentData: unknown, parsedData: unknown): Omit<CheckedMessage, 'hasHidden'> {
   // The fields are grouped by name, so that a default in each item of a long array takes only one hash.
   const added = new Map<string, unknown[]>()
-  const add = (name: string, entry: unknown) => {
-    const entries = added.get(name) ?? []
-    entries.push(entry)
-    added.set(name, entries)
-  }
+  const add = (name: string, entry: unknown) => added.getOrInsert(name, []).push(entry)
   const withoutAdded = (sent: unknown, parsed: unknown, path: readonly (string | number)[]): unknown => {
     if (Array.isArray(sent) && Array.isArray(parsed))
       return parsed.map((item, at) => withoutAdded(sent[at], item, [...path, at]))

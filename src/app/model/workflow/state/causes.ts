@@ -164,16 +164,14 @@ export function itemCauseOf(mapCause: MapCause, occurrence: number): string {
 
 /** Returns for each item how many equal ones precede it: `[a, b, a]` gives 0, 0 and 1. */
 export function occurrencesIn<Item>(list: readonly Item[], hashOf: (item: Item) => string): readonly number[] {
-  const known = occurrencesByList.get(list)
-  if (known !== undefined) return known
-  const counts = new Map<string, number>()
-  const occurrences = Array.from(list, hashOf).map((hash) => {
-    const count = counts.get(hash) ?? 0
-    counts.set(hash, count + 1)
-    return count
+  return occurrencesByList.getOrInsertComputed(list, () => {
+    const counts = new Map<string, number>()
+    return Array.from(list, hashOf).map((hash) => {
+      const count = counts.get(hash) ?? 0
+      counts.set(hash, count + 1)
+      return count
+    })
   })
-  occurrencesByList.set(list, occurrences)
-  return occurrences
 }
 
 function hashOfInput(run: RunState, input: StepInput): string {

@@ -48,11 +48,10 @@ function limitsIn(modules: readonly object[]): LimitSpec[] {
 function settingsByName(specs: readonly LimitSpec[]): ReadonlyMap<string, LimitSettings> {
   const found = new Map<string, LimitSettings>()
   for (const { name, settings } of specs) {
-    if (!isEqualValue(found.get(name) ?? settings, settings)) {
+    if (!isEqualValue(found.getOrInsert(name, settings), settings)) {
       const problem = `the app has two different definitions of the limit ${name}`
       throw new HoldfastError('INVALID_ARGUMENT', `${problem}; define it once, or rename one`)
     }
-    found.set(name, settings)
   }
   return found
 }

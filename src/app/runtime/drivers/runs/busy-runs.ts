@@ -29,10 +29,8 @@ async function readPage(shard: Shard, after: BusyEntry | undefined): Promise<Bus
   const start = keys.index(shard.key, 'busy', ...(after === undefined ? [] : [after.fairnessKey, textAfter(after.id)]))
   // The elements of a key sort by their type first, and numbers come after texts.
   const end = keys.index(shard.key, 'busy', 0)
-  const entries: BusyEntry[] = []
-  for await (const { key } of shard.host.ports.db.scan({ start, end, limit: PAGE_ENTRIES, keysOnly: true }))
-    entries.push(parseBusyKey(key))
-  return entries
+  const rows = shard.host.ports.db.scan({ start, end, limit: PAGE_ENTRIES, keysOnly: true })
+  return Array.fromAsync(rows, ({ key }) => parseBusyKey(key))
 }
 
 async function loadAll(shard: Shard, ids: readonly string[]): Promise<void> {

@@ -22,8 +22,7 @@ export class DeclinedTasks {
 
   add({ by }: Decline, entry: Entry): void {
     const key = by.toSorted().join()
-    const group = this.#groups.get(key) ?? { by, waiting: new Fifo<Entry>(), prepared: new Fifo<Entry>() }
-    this.#groups.set(key, group)
+    const group = this.#groups.getOrInsertComputed(key, () => ({ by, waiting: new Fifo(), prepared: new Fifo() }))
     const [, jobOf] = entry
     const entries = jobOf === undefined ? group.waiting : group.prepared
     entries.push(entry)

@@ -332,9 +332,8 @@ function splitByKey({ entries, next }: ReadyPage): Map<string, ReadyPage> {
   const pages = new Map<string, { entries: ReadyPosition[]; next: ReadyPosition | null }>()
   for (const entry of entries) {
     const { fairnessKey } = entry
-    const page = pages.get(fairnessKey) ?? { entries: [], next: next?.fairnessKey === fairnessKey ? next : null }
+    const page = pages.getOrInsert(fairnessKey, { entries: [], next: next?.fairnessKey === fairnessKey ? next : null })
     page.entries.push(entry)
-    pages.set(fairnessKey, page)
   }
   return pages
 }

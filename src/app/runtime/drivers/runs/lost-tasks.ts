@@ -43,8 +43,7 @@ export class LostTasks {
     if (silent === undefined) {
       this.#released.push(attempt)
       if (this.#released.length === 1) void this.#requeue()
-    } else if (this.#held.has(silent)) this.#held.get(silent)!.push([attempt, workers])
-    else this.#held.set(silent, [[attempt, workers]])
+    } else this.#held.getOrInsert(silent, []).push([attempt, workers])
   }
 
   /**

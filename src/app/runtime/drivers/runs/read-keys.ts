@@ -7,9 +7,7 @@ export const ERASED_ROWS_MAX = 900
 
 /** The promise never settles if the shard is no longer owned. */
 export function readKeys(shard: Shard, span: { start: RowKey; end: RowKey; limit: number }): Promise<RowKey[]> {
-  return shard.fetch(async () => {
-    const found: RowKey[] = []
-    for await (const { key } of shard.host.ports.db.scan({ ...span, keysOnly: true })) found.push(key as RowKey)
-    return found
-  })
+  return shard.fetch(() =>
+    Array.fromAsync(shard.host.ports.db.scan({ ...span, keysOnly: true }), ({ key }) => key as RowKey),
+  )
 }

@@ -97,7 +97,5 @@ async function scanRows(
   shard: Shard,
   range: { start: RowKey; end: RowKey; limit: number; reverse?: boolean },
 ): Promise<ReadyPosition[]> {
-  const rows: ReadyPosition[] = []
-  for await (const { key } of shard.host.ports.db.scan({ ...range, keysOnly: true })) rows.push(parseReadyKey(key))
-  return rows
+  return Array.fromAsync(shard.host.ports.db.scan({ ...range, keysOnly: true }), ({ key }) => parseReadyKey(key))
 }

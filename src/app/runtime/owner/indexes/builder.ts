@@ -107,9 +107,8 @@ export class IndexBuilder {
     const { key: shard, host } = this.#shard
     // A nested tuple sorts after every string, and so after every id.
     const span = { start: keys.index(shard, 'all', from), end: keys.index(shard, 'all', []) }
-    const ids: string[] = []
-    for await (const { key } of host.ports.db.scan({ ...span, limit: limit + 1, keysOnly: true }))
-      ids.push(parseIdIndexKey(key).id)
+    const rows = host.ports.db.scan({ ...span, limit: limit + 1, keysOnly: true })
+    const ids = await Array.fromAsync(rows, ({ key }) => parseIdIndexKey(key).id)
     if (ids.length > limit) host.ports.limits.onHit('indexBuildPageEntities')
     return { from, ids: ids.slice(0, limit), next: ids[limit] ?? null }
   }

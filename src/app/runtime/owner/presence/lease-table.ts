@@ -115,7 +115,7 @@ export class LeaseTable {
       if (this.#size >= LEASES_MAX) return false
       lease = { caller, renewedAtSweep: 0, input: null }
       server.byId.set(id, lease)
-      this.#byCaller.set(caller, (this.#byCaller.get(caller) ?? new Set()).add(lease))
+      this.#byCaller.getOrInsertComputed(caller, () => new Set()).add(lease)
       this.#size++
     }
     lease.renewedAtSweep = this.sweeps

@@ -56,8 +56,10 @@ export class ChangeTracker {
 
   #add(key: RowKey, value: Uint8Array, version: number): void {
     const { number } = shardOfRow(key)
-    const shard: ShardChanges = this.shards.get(number) ?? { end: { after: 0, changes: 0 }, firstRevisions: new Map() }
-    this.shards.set(number, shard)
+    const shard = this.shards.getOrInsertComputed(number, () => ({
+      end: { after: 0, changes: 0 },
+      firstRevisions: new Map(),
+    }))
     // A key of one element belongs to the shard's record, which is rewritten with every batch of commits.
     if (key.length === 1) shard.end = { after: version, changes: decode<ShardRecord>(value).changes ?? 0 }
     const commit = commitAt(key)

@@ -131,8 +131,8 @@ async function tryPurge(db: Holdfast, shard: ShardKey, markerUnchanged: BatchOpe
   }
   let version = await commit(found.version, [markerUnchanged])
   while (version !== null) {
-    const page: RowKey[] = []
-    for await (const { key } of db.scan({ ...span, limit: PAGE_ROWS, keysOnly: true })) page.push(key as RowKey)
+    const rows = db.scan({ ...span, limit: PAGE_ROWS, keysOnly: true })
+    const page = await Array.fromAsync(rows, ({ key }) => key as RowKey)
     if (page.length === 0) return true
     record.purgedRevision = Math.max(record.purgedRevision, ...page.map((key) => commitAt(key)?.revision ?? 0))
     span.start = page.at(-1) as typeof span.start

@@ -9,9 +9,7 @@ import { coalesced } from '../../base/timing.js'
 const sharedByClient = new WeakMap<Holdfast, SharedReads>()
 
 export function sharedReadsOf(db: Holdfast): SharedReads {
-  const shared = sharedByClient.get(db) ?? new SharedReads()
-  sharedByClient.set(db, shared)
-  return shared
+  return sharedByClient.getOrInsertComputed(db, () => new SharedReads())
 }
 
 class SharedReads {
@@ -25,8 +23,7 @@ class SharedReads {
    * may have missed a command that was acknowledged since.
    */
   currentVersion(type: string, probe: () => Promise<Version>): Promise<Version> {
-    const sharedProbe = this.#probes.get(type) ?? coalesced(probe)
-    this.#probes.set(type, sharedProbe)
+    const sharedProbe = this.#probes.getOrInsertComputed(type, () => coalesced(probe))
     return sharedProbe()
   }
 

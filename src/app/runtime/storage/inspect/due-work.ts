@@ -64,9 +64,8 @@ async function readTimersAndMessages(db: Holdfast, type: StoredEntityType, nowMs
   const limit = Math.ceil(COUNTED_ROWS_MAX / type.shards)
   let isPartial = false
   for (const shard of shardsOf(type)) {
-    const ids: string[] = []
-    for await (const { key } of db.scan({ prefix: keys.index(shard, 'timers'), limit: limit + 1, keysOnly: true }))
-      ids.push(parseTimerKey(key).id)
+    const rows = db.scan({ prefix: keys.index(shard, 'timers'), limit: limit + 1, keysOnly: true })
+    const ids = await Array.fromAsync(rows, ({ key }) => parseTimerKey(key).id)
     isPartial ||= ids.length > limit
     for (const id of new Set(ids)) {
       const { timers, messages, present } = PendingWork.after((await readEntity(db, { shard, id })).tail)

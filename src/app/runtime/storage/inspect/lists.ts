@@ -89,10 +89,8 @@ export async function readIndexKeys(
   index: ShardIndex,
   limit = COUNTED_ROWS_MAX,
 ): Promise<RowKey[]> {
-  const found: RowKey[] = []
-  for await (const { key } of db.scan({ prefix: keys.index(shard, index), limit, keysOnly: true }))
-    found.push(key as RowKey)
-  return found
+  const rows = db.scan({ prefix: keys.index(shard, index), limit, keysOnly: true })
+  return Array.fromAsync(rows, ({ key }) => key as RowKey)
 }
 
 /**

@@ -45,8 +45,8 @@ async function* possibleSenders(db: Holdfast, stored: StoredEntityType): AsyncGe
     // An entity's entry can move to a later time while we read, and would then appear on a second page.
     const seen = new Set<string>()
     for (let start: RowKey | null = keys.index(shard, 'timers'); start !== null;) {
-      const page: RowKey[] = []
-      for await (const { key } of db.scan({ start, end, limit: PAGE_ROWS, keysOnly: true })) page.push(key as RowKey)
+      const rows = db.scan({ start, end, limit: PAGE_ROWS, keysOnly: true })
+      const page: RowKey[] = await Array.fromAsync(rows, ({ key }) => key as RowKey)
       for (const id of page.map((key) => parseTimerKey(key).id)) {
         if (!seen.has(id)) yield id
         seen.add(id)

@@ -26,9 +26,7 @@ export async function readRecentOutput(db: Holdfast, key: EntityKey): Promise<Re
   const batches = new Map<string, unknown[][]>()
   for (const segment of segments) {
     if (segment.type === 'reset') batches.delete(segment.step)
-    if (segment.type !== 'chunks') continue
-    if (!batches.has(segment.step)) batches.set(segment.step, [])
-    batches.get(segment.step)!.push(decodeChunks(segment))
+    if (segment.type === 'chunks') batches.getOrInsert(segment.step, []).push(decodeChunks(segment))
   }
   return {
     steps: new Map([...batches].map(([step, chunks]) => [step, chunks.flat()])),

@@ -95,10 +95,8 @@ export class RunIndexReader {
   #readEachIndex(shard: ShardKey, { start, end }: Span, limit: number): Promise<Entry[][]> {
     const options = { reverse: true, keysOnly: true, ...(Number.isFinite(limit) && { limit }) } as const
     const read = async (prefix: RowKey) => {
-      const entries: Entry[] = []
       const rows = this.#db.scan({ start: [...prefix, ...start], end: [...prefix, ...end], ...options })
-      for await (const { key } of rows) entries.push(this.#decode(elementsInIndex(key)))
-      return entries
+      return Array.fromAsync(rows, ({ key }) => this.#decode(elementsInIndex(key)))
     }
     const prefixes = this.#labels.map((label) => keys.index(shard, 'label', label))
     return Promise.all((prefixes.length > 0 ? prefixes : [keys.index(shard, 'status')]).map(read))
