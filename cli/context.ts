@@ -27,12 +27,8 @@ export async function withCluster<T>(
   const waiting = `waiting up to ${formatDuration(timeout)} for a node of an initialized cluster at ${endpoints.join(', ')}\n`
   // With --json, standard error has only the error, which scripts parse.
   const onWaiting = options.json ? undefined : () => terminal.note(waiting)
-  const db = await context.connect({ endpoints, timeout, ...credentials }, onWaiting)
-  try {
-    return await action(db)
-  } finally {
-    await db.close()
-  }
+  await using db = await context.connect({ endpoints, timeout, ...credentials }, onWaiting)
+  return await action(db)
 }
 
 /** Runs `action`, and returns null if it throws a `HoldfastError`. For commands that must survive an outage. */

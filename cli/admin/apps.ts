@@ -86,12 +86,8 @@ export async function withApp<T>(
   { timeout }: ClusterOptions,
   action: (app: App) => Promise<T>,
 ): Promise<T> {
-  const app = await openApp(db, { name, timeout })
-  try {
-    return await action(app)
-  } finally {
-    await app.close()
-  }
+  await using app = await openApp(db, { name, timeout })
+  return await action(app)
 }
 
 /** Connects to the cluster, and runs `action` with a client of the app that defines this entity type, workflow or consumer. */

@@ -150,12 +150,8 @@ async function deleteEntities(
   type: string,
   ids: AsyncIterable<string>,
 ): Promise<void> {
-  const app = await createApp(db, { name })
-  try {
-    for await (const id of ids) await app.deleteEntity(type, id)
-  } finally {
-    await app.close()
-  }
+  await using app = await createApp(db, { name })
+  for await (const id of ids) await app.deleteEntity(type, id)
 }
 
 /** Sets the file's variables, and unsets those in `names` that it no longer has. Adds its variables to `names`. */

@@ -41,7 +41,7 @@ function nodesByDomain(nodes: Nodes): Map<string, number[]> {
   for (const { id, locality } of nodes) {
     for (let length = locality.length; length > 0; length--) {
       const domain = locality.slice(0, length).join()
-      domains.set(domain, [...(domains.get(domain) ?? []), id])
+      domains.getOrInsert(domain, []).push(id)
     }
   }
   return domains

@@ -72,9 +72,8 @@ export class SdkBundle {
     const fromAliases = names.map((name) => `${aliasOf(name)} as ${name}`)
 
     const barrel = this.#barrelOf(module)
-    const statements = this.#barrels.get(barrel) ?? []
+    const statements = this.#barrels.getOrInsert(barrel, [])
     statements.push(`export { ${toAliases} } from ${JSON.stringify(join(this.#root, `${module}.ts`))}`)
-    this.#barrels.set(barrel, statements)
     return `export { ${fromAliases} } from '${internalName(barrel)}'`
   }
 

@@ -180,12 +180,8 @@ export class ConsoleRequest {
   }
 
   async withApp<T>(action: (app: App) => Promise<T>): Promise<T> {
-    const app = await this.#ports.open(this.text('app'), this.#ports.db)
-    try {
-      return await action(app)
-    } finally {
-      await app.close()
-    }
+    await using app = await this.#ports.open(this.text('app'), this.#ports.db)
+    return await action(app)
   }
 
   /** Throws `PERMISSION_DENIED` if every item is hidden, since an empty list would claim that there are none. */

@@ -23,12 +23,12 @@ export function deployOfHost(host: Pick<PlannedHost, 'release' | 'generation' | 
  */
 export class PlanFollower implements Assignment {
   readonly id: number
+  readonly #dismissed = Promise.withResolvers<Dismissal>()
   /** Resolves when the host should drain. */
-  readonly dismissed: Promise<Dismissal>
+  readonly dismissed: Promise<Dismissal> = this.#dismissed.promise
   readonly #db: Holdfast
   readonly #clock: Clock
   readonly #app: string
-  #dismiss!: (dismissal: Dismissal) => void
   #isDismissed = false
   #hasSeenRows = false
   #confirmedMs = Number.NEGATIVE_INFINITY
@@ -39,9 +39,6 @@ export class PlanFollower implements Assignment {
     this.#clock = clock
     this.#app = host.app
     this.id = host.id
-    this.dismissed = new Promise((resolve) => {
-      this.#dismiss = resolve
-    })
     // After a failed read the lease runs out, unless a later one succeeds.
     const poll = () => void this.#read().catch(() => {})
     poll()
@@ -70,7 +67,7 @@ export class PlanFollower implements Assignment {
     const isWanted = planned !== undefined && isActive(planned) && !spec?.isStopped
     if (this.#hasSeenRows && !isWanted) {
       this.#isDismissed = true
-      this.#dismiss(planned === undefined ? 'removed' : 'stopped')
+      this.#dismissed.resolve(planned === undefined ? 'removed' : 'stopped')
     }
     // A dismissed host serves while it drains, but not after a lapse: the command that stopped it may have returned since.
     if (!this.#isDismissed || this.hasLease()) this.#confirmedMs = startedMs

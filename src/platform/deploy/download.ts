@@ -31,7 +31,7 @@ export async function* downloadFiles(
     const values = hashes.length === 0 ? [] : await readChunks(hashes)
     const stored = new Map(hashes.map((hash, at) => [hash, values[at]!]))
     const contents = new Map<IndexedFile, Uint8Array[]>()
-    for (const piece of batch) contents.set(piece.file, [...(contents.get(piece.file) ?? []), verify(piece, stored)])
+    for (const piece of batch) contents.getOrInsert(piece.file, []).push(verify(piece, stored))
     yield contents
   }
 }

@@ -8,15 +8,10 @@ const FILES_SHOWN_PER_FOLDER = 10
 /** Names the project's files, other than code, that `before` lacks. A subfolder with many of them gets one entry. */
 export function describeNewFiles({ files, cwd }: FileIndex, before: readonly IndexedFile[]): string[] {
   const known = new Set(before.map(({ path }) => path))
-  const byFolder = new Map<string, string[]>()
-  for (const file of files) {
-    const { path } = file
-    if (known.has(path) || isInPackage(file) || CODE.test(path)) continue
-    const siblings = byFolder.get(dirname(path)) ?? []
-    siblings.push(path)
-    byFolder.set(dirname(path), siblings)
-  }
-  return [...byFolder].flatMap(([folder, paths]) => {
+  const added = files.filter((file) => !known.has(file.path) && !isInPackage(file) && !CODE.test(file.path))
+  const byFolder = Map.groupBy(added, ({ path }) => dirname(path))
+  return [...byFolder].flatMap(([folder, siblings]) => {
+    const paths = siblings.map(({ path }) => path)
     const isListed = folder === '.' || folder === cwd || paths.length <= FILES_SHOWN_PER_FOLDER
     return isListed ? paths : `${paths.length} files in ${folder}/`
   })

@@ -69,9 +69,8 @@ export async function uploadRelease(store: AppStore, upload: Upload): Promise<vo
  */
 export async function readCode(store: AppStore, release: number): Promise<Uint8Array> {
   const { db, app } = store
-  const parts: Uint8Array[] = []
   const span = { start: deployKeys.code(app, release, 0), end: deployKeys.code(app, release, Number.MAX_SAFE_INTEGER) }
-  for await (const { value } of db.scan<Uint8Array>(span)) parts.push(value)
+  const parts = await Array.fromAsync(db.scan<Uint8Array>(span), ({ value }) => value)
   await expectNotDeleted(store, release)
   return Buffer.concat(parts)
 }

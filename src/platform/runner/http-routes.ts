@@ -140,8 +140,11 @@ export class HttpRoutes {
 
   #gatewayOf(app: string, host: PlannedHost): HostGateway {
     const key = `${app}/${host.id}`
-    const used = this.#used.get(key) ?? { state: this.#deps.apps.get(app)!, host, lost: new AbortController() }
-    this.#used.set(key, used)
+    const used = this.#used.getOrInsertComputed(key, () => ({
+      state: this.#deps.apps.get(app)!,
+      host,
+      lost: new AbortController(),
+    }))
     return { address: host.httpAddress!, proxyKey: host.proxyKey, lost: used.lost.signal }
   }
 

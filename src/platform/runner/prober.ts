@@ -60,8 +60,7 @@ export class Prober {
   }
 
   #tickMachine(address: string, runner: string): void {
-    const machine = this.#machines.get(address) ?? { silentTicks: 0, cancels: [] }
-    this.#machines.set(address, machine)
+    const machine = this.#machines.getOrInsert(address, { silentTicks: 0, cancels: [] })
     machine.silentTicks++
     const { silentTicks, cancels } = machine
     const isInDoubt = silentTicks > PROBE_INTERVAL_TICKS && silentTicks < UNREACHABLE_TICKS

@@ -119,8 +119,7 @@ class RunnerImpl implements Runner, ScalerServices {
   }
 
   async httpAddresses(app: string, signal: AbortSignal): Promise<readonly HostGateway[]> {
-    const waker = this.#wakers.get(app) ?? new Waker(this.ports, app)
-    this.#wakers.set(app, waker)
+    const waker = this.#wakers.getOrInsertComputed(app, () => new Waker(this.ports, app))
     const isDecided = () => !this.#routes.shouldWait(app)
     while (!isDecided() && !signal.aborted && !this.#stop.signal.aborted) {
       void waker.wake()
@@ -198,9 +197,10 @@ class RunnerImpl implements Runner, ScalerServices {
   }
 
   #stateOf(app: string): AppState {
-    const state: AppState = this.#apps.get(app) ?? new AppState(this.ports.db, app, () => this.#onChange(state))
-    this.#apps.set(app, state)
-    return state
+    return this.#apps.getOrInsertComputed(app, () => {
+      const state: AppState = new AppState(this.ports.db, app, () => this.#onChange(state))
+      return state
+    })
   }
 
   #onChange(state: AppState): void {

@@ -205,16 +205,13 @@ export class ActivityHistory {
       countsAt(this.#slotAt(startMs).groups, group).add(increase, overlapMs / spanMs)
 
     if (!this.#operations.has(key) && this.#operations.size >= OPERATIONS_MAX) return
-    const entry = this.#operations.get(key) ?? { operation, slots: new Map<number, Counts>() }
-    this.#operations.set(key, entry)
+    const entry = this.#operations.getOrInsertComputed(key, () => ({ operation, slots: new Map() }))
     for (const [startMs, overlapMs] of overlapsOf(span, OPERATION_SLOT_MS))
       countsAt(entry.slots, startMs).add(increase, overlapMs / spanMs)
   }
 
   #slotAt(startMs: number): Slot {
-    const slot = this.slots.get(startMs) ?? new Slot()
-    this.slots.set(startMs, slot)
-    return slot
+    return this.slots.getOrInsertComputed(startMs, () => new Slot())
   }
 
   #forgetOld(nowMs: number): void {
@@ -247,7 +244,5 @@ function* overlapsOf({ fromMs, toMs }: Span, slotMs: number): Generator<[startMs
 }
 
 function countsAt<Key>(all: Map<Key, Counts>, key: Key): Counts {
-  const counts = all.get(key) ?? new Counts()
-  all.set(key, counts)
-  return counts
+  return all.getOrInsertComputed(key, () => new Counts())
 }

@@ -72,22 +72,18 @@ export class ActivityMonitor {
   }
 
   #read(app: string, db: Holdfast, runners?: readonly ReportedRunner[]): Promise<void> {
-    const pending =
-      this.#pending.get(app) ??
+    return this.#pending.getOrInsertComputed(app, () =>
       readApp({ ...this.#ports, db }, app, runners)
         .then((reading) => this.#add(app, reading))
         // The history has a gap then, and the app's page says how old its figures are.
         .catch(() => {})
-        .finally(() => this.#pending.delete(app))
-    this.#pending.set(app, pending)
-    return pending
+        .finally(() => this.#pending.delete(app)),
+    )
   }
 
   #add(app: string, reading: Reading): void {
     const absentAtMs = this.#listing?.apps.has(app) ? undefined : this.#listing?.atMs
-    const history = this.#histories.get(app) ?? new ActivityHistory(absentAtMs)
-    this.#histories.set(app, history)
-    history.add(reading)
+    this.#histories.getOrInsertComputed(app, () => new ActivityHistory(absentAtMs)).add(reading)
   }
 }
 
@@ -128,12 +124,8 @@ async function readApp(ports: ConsolePorts, app: string, known?: readonly Report
 async function askHosts({ db, open }: ConsolePorts, name: string) {
   // A console starts without the runtime of apps.
   const { readOperationsOf } = await import('../../../app/runtime/host/app.js')
-  const app = await open(name, db)
-  try {
-    return await readOperationsOf(app)
-  } finally {
-    await app.close()
-  }
+  await using app = await open(name, db)
+  return await readOperationsOf(app)
 }
 
 function reportOfRunner({ name, joinedAt = 0, unserved = [] }: ReportedRunner, app: string, nowMs: number): Report {

@@ -208,8 +208,7 @@ export class Compiler {
   }
 
   async #link(importer: string, target: string, kind: LinkKind) {
-    if (!this.#modules.has(target)) this.#modules.set(target, isCommonJs(target))
-    const isRequired = await this.#modules.get(target)
+    const isRequired = await this.#modules.getOrInsertComputed(target, isCommonJs)
     const runsAsItIs = isRequired || (installedPackageOf(target) !== null && /\.m?js$/.test(target))
     const path = `./${relative(dirname(importer), runsAsItIs ? target : this.#enqueue(target))}`
     if (kind === 'require-call') return { id: path, external: true }

@@ -97,9 +97,7 @@ export class Exclusions {
   }
 
   #verdictOf(path: string): Verdict {
-    const verdict = this.#verdicts.get(path) ?? this.#judge(path)
-    this.#verdicts.set(path, verdict)
-    return verdict
+    return this.#verdicts.getOrInsertComputed(path, () => this.#judge(path))
   }
 
   #judge(path: string): Verdict {
@@ -138,11 +136,10 @@ export class Exclusions {
   }
 
   #matcherOf(file: string): Ignore | null {
-    if (!this.#matchers.has(file)) {
+    return this.#matchers.getOrInsertComputed(file, () => {
       const options = { ignorecase: false, allowRelativePaths: true }
-      this.#matchers.set(file, existsSync(file) ? ignore(options).add(readFileSync(file, 'utf8')) : null)
-    }
-    return this.#matchers.get(file) ?? null
+      return existsSync(file) ? ignore(options).add(readFileSync(file, 'utf8')) : null
+    })
   }
 }
 

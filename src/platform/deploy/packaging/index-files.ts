@@ -97,14 +97,10 @@ async function hashFile(file: SourceFile): Promise<string[]> {
 
 async function readPart(file: SourceFile, { offset, bytes }: { offset: number; bytes: number }): Promise<Uint8Array> {
   if (file.content !== undefined) return file.content.subarray(offset, offset + bytes)
-  const handle = await open(file.path)
-  try {
-    const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(bytes), 0, bytes, offset)
-    if (bytesRead !== bytes) throw changedError(file)
-    return buffer
-  } finally {
-    await handle.close()
-  }
+  await using handle = await open(file.path)
+  const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(bytes), 0, bytes, offset)
+  if (bytesRead !== bytes) throw changedError(file)
+  return buffer
 }
 
 function changedError({ path }: SourceFile): HoldfastError {

@@ -25,7 +25,7 @@ const MACH_O_CPUS: Readonly<Record<number, string>> = { 16777223: 'x64', 1677722
  */
 export async function findNativePackages({ files, packages }: Selection): Promise<NativePackage[]> {
   const builds = new Map<string, Build[]>()
-  const add = (folder: string, found: Build[]) => builds.set(folder, [...(builds.get(folder) ?? []), ...found])
+  const add = (folder: string, found: Build[]) => builds.getOrInsert(folder, []).push(...found)
   for (const file of files) {
     if (!file.endsWith('.node')) continue
     add(ancestorsOf(file).find((folder) => packages.has(folder)) ?? file, buildsOfAddon(await readFile(file), file))

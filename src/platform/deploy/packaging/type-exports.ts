@@ -47,7 +47,7 @@ export async function findImportedTypes(modules: ReadonlyMap<string, CompiledMod
       for (const name of entries.flatMap(({ importName }) => importName.name ?? [])) {
         if (providers.some((provider) => exportsValue(provider, name))) continue
         const owner = providers.find((provider) => declares(provider, name))
-        if (owner !== undefined) types.set(owner, new Set(types.get(owner)).add(name))
+        if (owner !== undefined) types.getOrInsert(owner, new Set()).add(name)
       }
     }
   }

@@ -24,9 +24,8 @@ export function createProbe(): Probe {
   return (address, onAnswered) => {
     // A socket emits 'close' only some time after it was destroyed.
     forgetIfClosed(address)
-    const connection = connections.get(address) ?? new ProbeConnection(address, () => forgetIfClosed(address))
-    connections.set(address, connection)
-    return connection.send(onAnswered)
+    const connect = () => new ProbeConnection(address, () => forgetIfClosed(address))
+    return connections.getOrInsertComputed(address, connect).send(onAnswered)
   }
 }
 

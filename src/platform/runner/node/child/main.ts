@@ -25,10 +25,7 @@ void new Request('http://localhost')
 const send = (message: FromChild) => void process.send!(message)
 let metrics: LazyHostMetrics | undefined
 let isPrepared = false
-let stop = () => {}
-const stopped = new Promise<void>((resolve) => {
-  stop = resolve
-})
+const { promise: stopped, resolve: stop } = Promise.withResolvers<void>()
 
 process.on('message', (message: ToChild) => {
   if (message.kind === 'stop') return stop()

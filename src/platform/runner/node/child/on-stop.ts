@@ -13,9 +13,7 @@ export async function runOnStop(onStop: () => unknown, record: (error: unknown) 
     errors.push(error)
   }
   process.on('unhandledRejection', onFailure)
-  const finished = Promise.resolve()
-    .then(onStop)
-    .then(() => {}, onFailure)
+  const finished = Promise.try(onStop).then(() => {}, onFailure)
   const hasTimedOut = await Promise.race([finished, sleep(TIMEOUT_MS, true)])
   if (hasTimedOut) {
     const message = `onStop did not finish within ${TIMEOUT_MS / 1_000} s, so the host exits`
