@@ -32,11 +32,7 @@ export class Coverage {
 
   #add(name: string, phase: Phase, count: number): void {
     if (count === 0) return
-    let counts = this.#counts.get(name)
-    if (counts === undefined) {
-      counts = new Map()
-      this.#counts.set(name, counts)
-    }
+    const counts = this.#counts.getOrInsertComputed(name, () => new Map())
     counts.set(phase, (counts.get(phase) ?? 0) + count)
   }
 }

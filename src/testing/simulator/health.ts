@@ -70,8 +70,7 @@ export function whyNotCaughtUp(nodes: readonly SimNode[]): string | null {
   for (const { endpoint, isServing, store } of nodes) {
     if (!isServing) return `${endpoint} is not serving`
     for (const { range, raft, applied } of store!.replicas) {
-      const known = last.get(range) ?? applied
-      last.set(range, known)
+      const known = last.getOrInsert(range, applied)
       if (raft.leader === null) return `${endpoint} knows no leader of range ${range}`
       if (applied !== raft.lastIndex || applied !== known) {
         return `${endpoint} applied ${applied} of ${raft.lastIndex} of range ${range}, while another replica applied ${known}`

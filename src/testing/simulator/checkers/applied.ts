@@ -52,11 +52,7 @@ export class AppliedChecker {
     )
     this.#applied.set(key, index)
     if (this.isTampered(node, state)) return false
-    let states = this.#states.get(range)
-    if (states === undefined) {
-      states = []
-      this.#states.set(range, states)
-    }
+    const states = this.#states.getOrInsert(range, [])
     const known = states[index]
     if (known !== undefined) {
       this.#violations.require(

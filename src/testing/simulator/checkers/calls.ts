@@ -150,11 +150,7 @@ export class CallChecker implements HistoryObserver {
     const { status, key, version, client } = call
     const isWritten = status === 'ok' && (call.op === 'put' || call.result === true)
     if (call.op === 'delete') {
-      let deletes = this.#deletes.get(key)
-      if (deletes === undefined) {
-        deletes = { unknown: 0, known: new Set() }
-        this.#deletes.set(key, deletes)
-      }
+      const deletes = this.#deletes.getOrInsertComputed(key, () => ({ unknown: 0, known: new Set() }))
       if (status === 'info') deletes.unknown++
       else if (isWritten && version !== undefined) deletes.known.add(version)
     } else {

@@ -33,11 +33,7 @@ export class LeaderChecker {
   }
 
   #recordLeader(node: NodeId, { range, term, from }: { range: RangeId; term: Term; from: ReplicaId }): void {
-    let terms = this.#leaders.get(range)
-    if (terms === undefined) {
-      terms = new Map()
-      this.#leaders.set(range, terms)
-    }
+    const terms = this.#leaders.getOrInsertComputed(range, () => new Map())
     const known = terms.get(term)
     if (known === from) return
     this.#violations.require(

@@ -155,8 +155,7 @@ export class LogChecker {
   }
 
   #recordLostLog(node: NodeId, range: RangeId, model: LogModel): void {
-    const ranges = rangesOfNode(this.#lostLogs, node)
-    ranges.set(range, [...(ranges.get(range) ?? []), model])
+    rangesOfNode(this.#lostLogs, node).getOrInsert(range, []).push(model)
   }
 
   /** Checks that everything that was synced is still there when a node reopens its WAL. */
@@ -277,32 +276,17 @@ export class LogChecker {
   }
 
   #entriesOf(range: RangeId): Map<number, number> {
-    let entries = this.#entries.get(range)
-    if (entries === undefined) {
-      entries = new Map()
-      this.#entries.set(range, entries)
-    }
-    return entries
+    return this.#entries.getOrInsertComputed(range, () => new Map())
   }
 
   #modelOf(node: NodeId, range: RangeId): LogModel {
-    const ranges = rangesOfNode(this.#models, node)
-    let model = ranges.get(range)
-    if (model === undefined) {
-      model = { terms: [], syncedLast: 0 as LogIndex, base: 0 as LogIndex, checkpoint: null }
-      ranges.set(range, model)
-    }
-    return model
+    const create = () => ({ terms: [], syncedLast: 0 as LogIndex, base: 0 as LogIndex, checkpoint: null })
+    return rangesOfNode(this.#models, node).getOrInsertComputed(range, create)
   }
 }
 
 function rangesOfNode<T>(nodes: Map<NodeId, Map<RangeId, T>>, node: NodeId): Map<RangeId, T> {
-  let ranges = nodes.get(node)
-  if (ranges === undefined) {
-    ranges = new Map()
-    nodes.set(node, ranges)
-  }
-  return ranges
+  return nodes.getOrInsertComputed(node, () => new Map())
 }
 
 function hasDurableEntry(model: LogModel | undefined, { index, term }: LogPosition): boolean {

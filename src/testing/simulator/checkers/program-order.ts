@@ -86,9 +86,8 @@ export class ProgramOrderChecker {
   /** A read of an absent key has no version. It reflects at most the newest delete that has been applied by now. */
   #recordRead({ client, invoke, key, version }: EndedCall & { readonly version: Version }): void {
     const newestDelete = () => this.#records.recordsOf(this.#storedKeyOf(key)).findLast(({ value }) => value === null)
-    const reads = this.#reads.get(`${client} ${key}`) ?? []
+    const reads = this.#reads.getOrInsert(`${client} ${key}`, [])
     reads.push({ invoke, version: version === 0 ? (newestDelete()?.version ?? version) : version })
-    this.#reads.set(`${client} ${key}`, reads)
   }
 
   #checkSeenByLaterReads(name: string, { client, invoke }: IssuedWrite, version: Version): void {

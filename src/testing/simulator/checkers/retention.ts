@@ -46,8 +46,7 @@ export class RetentionChecker {
     hasAbsorbed = false,
   ): void {
     const ms = this.#nowMs()
-    const timeline = this.#ranges.get(range) ?? { thresholds, samples: [] }
-    this.#ranges.set(range, timeline)
+    const timeline = this.#ranges.getOrInsert(range, { thresholds, samples: [] })
     timeline.samples.push({ ms, clock })
     const { historyMs, sessionsMs } = this.#retention
     for (const [what, name, retentionMs] of [

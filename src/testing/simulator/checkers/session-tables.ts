@@ -39,8 +39,7 @@ export class SessionTableChecker {
 
   /** Records the requests of an entry that was applied for the first time. */
   onApplied({ range, index }: { range: RangeId; index: LogIndex }, { changeLog, split }: AppliedEntry): void {
-    const executed = this.#executed.get(range) ?? []
-    this.#executed.set(range, executed)
+    const executed = this.#executed.getOrInsert(range, [])
     for (const { origin, outcome } of changeLog?.outcomes ?? []) {
       const { session, sequence, lowestPending } = origin
       // Only requests that were executed have a version.
@@ -92,10 +91,9 @@ export class SessionTableChecker {
     for (const executed of this.#executed.get(range) ?? []) {
       if (executed.index > upTo || executed.version < expiryThreshold) continue
       const { session, lowestPending } = executed
-      const known = expected.get(session) ?? { lowestPending: 0, outcomes: [] }
+      const known = expected.getOrInsert(session, { lowestPending: 0, outcomes: [] })
       known.lowestPending = Math.max(known.lowestPending, lowestPending)
       known.outcomes.push(executed)
-      expected.set(session, known)
     }
     for (const each of expected.values()) {
       each.outcomes = each.outcomes.filter(({ sequence }) => sequence >= each.lowestPending)

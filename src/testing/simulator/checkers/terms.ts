@@ -49,16 +49,7 @@ export class TermChecker {
   }
 
   #checkTerm({ range, from, term }: { range: RangeId; from: ReplicaId; term: Term }): VoteState {
-    let replicas = this.#replicas.get(range)
-    if (replicas === undefined) {
-      replicas = new Map()
-      this.#replicas.set(range, replicas)
-    }
-    let state = replicas.get(from)
-    if (state === undefined) {
-      state = { term, vote: null }
-      replicas.set(from, state)
-    }
+    const state = this.#replicas.getOrInsertComputed(range, () => new Map()).getOrInsert(from, { term, vote: null })
     const before = state.term
     this.#violations.require(
       term >= before,

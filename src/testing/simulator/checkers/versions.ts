@@ -28,11 +28,7 @@ export class VersionChecker {
     readonly version: number
   }): void {
     const { client, key, invoke, complete, version } = call
-    let seen = this.#keys.get(key)
-    if (seen === undefined) {
-      seen = { ends: [], versions: [] }
-      this.#keys.set(key, seen)
-    }
+    const seen = this.#keys.getOrInsert(key, { ends: [], versions: [] })
     const { ends, versions } = seen
     const minVersion = minVersionFor(seen, invoke)
     this.#violations.require(

@@ -76,9 +76,8 @@ export class WatchChecker {
       if (!contains(this.#span, record.key)) continue
       if (isCoveredBy(first, record)) continue
       this.#require(this.#historyOffset >= this.#initialHistoryLength, 'started in the past, before', record)
-      if (!this.#undelivered.has(range)) this.#undelivered.set(range, [])
       // A transaction across ranges is applied after writes with higher versions, but must be delivered before them.
-      const undelivered = this.#undelivered.get(range)!
+      const undelivered = this.#undelivered.getOrInsert(range, [])
       undelivered.splice(undelivered.findLastIndex(({ version }) => version <= record.version) + 1, 0, record)
     }
   }

@@ -135,9 +135,8 @@ function isSplitting(nodes: readonly SimNode[]): boolean {
     for (const replica of store!.replicas) {
       if (!replica.hasState) continue
       const { range, descriptor } = replica
-      const known = generations.get(range) ?? descriptor.generation
+      const known = generations.getOrInsert(range, descriptor.generation)
       if (known !== descriptor.generation || hasSplitInLog(replica)) return true
-      generations.set(range, known)
     }
   }
   return false

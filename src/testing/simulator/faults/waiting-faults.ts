@@ -62,8 +62,6 @@ export class WaitingFaults {
   }
 
   #isIn(phase: AwaitedPhase): boolean {
-    const known = this.#phaseCache.get(phase) ?? this.#options.isIn(phase)
-    this.#phaseCache.set(phase, known)
-    return known
+    return this.#phaseCache.getOrInsertComputed(phase, () => this.#options.isIn(phase))
   }
 }

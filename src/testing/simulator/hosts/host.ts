@@ -59,8 +59,7 @@ export class SimHost implements SimulatedHost {
    * Resolves when the current process ends. Waits race against it, because the promises of an ended process never
    * settle.
    */
-  #ended = Promise.resolve()
-  #onEnd = () => {}
+  #ended = Promise.withResolvers<void>()
 
   constructor(deps: SimHostDeps, endpoint: SimEndpoint, options: SimulatedAppOptions) {
     this.#deps = deps
@@ -130,11 +129,11 @@ export class SimHost implements SimulatedHost {
   }
 
   async close(): Promise<void> {
-    if (this.state === 'stopping') return this.#ended
+    if (this.state === 'stopping') return this.#ended.promise
     if (this.state !== 'up') return void this.#end('stopped')
     const { process } = this
     this.#setState('stopping')
-    await Promise.race([this.#ended, new Promise((resolve) => process.enter(() => resolve(this.#app.close())))])
+    await Promise.race([this.#ended.promise, new Promise((resolve) => process.enter(() => resolve(this.#app.close())))])
     if (process.isAlive && this.#end('stopped') > 0) this.#deps.cluster.report(`${this.endpoint} left connections open`)
   }
 
@@ -159,7 +158,7 @@ export class SimHost implements SimulatedHost {
       this.#app = await retryTransient(ports, isAlive, () => openApp(ports, options))
       if (isAlive()) this.#setState('up')
     }
-    await Promise.race([this.#ended, open()]).catch((error) => {
+    await Promise.race([this.#ended.promise, open()]).catch((error) => {
       this.#end('stopped')
       throw error
     })
@@ -191,9 +190,7 @@ export class SimHost implements SimulatedHost {
     this.scheduler = new HostScheduler(process.clock)
     this.operations = new OperationStats()
     this.db = new HoldfastClient(core, 'msgpack')
-    this.#ended = new Promise((resolve) => {
-      this.#onEnd = resolve
-    })
+    this.#ended = Promise.withResolvers()
     this.#setState('starting')
     return {
       db: this.db,
@@ -217,7 +214,7 @@ export class SimHost implements SimulatedHost {
   #end(state: 'stopped' | 'crashed'): number {
     this.#setState(state)
     this.process.end()
-    this.#onEnd()
+    this.#ended.resolve()
     return this.#deps.network.closeAll(this.process)
   }
 
