@@ -113,11 +113,11 @@ export async function printActivation(
 ): Promise<void> {
   const { app } = deployment
   const { release, generation, replayed } = activated
-  const { urls, places, problem } = await readHttpAddresses(deployment, activated.manifest)
+  const { urls, problem } = await readHttpAddresses(deployment, activated.manifest)
   const warnings = problem === null ? activated.warnings : [...activated.warnings, problem]
   printWarnings(terminal, warnings)
   const lines = [describeActivation(app, activated)]
-  if (places.length > 0) lines.push(`HTTP: ${printable(places.join(', '))}`)
+  if (urls.length > 0) lines.push(`HTTP: ${printable(urls.join(', '))}`)
   await writeResult(terminal, options, { app, release, generation, urls, warnings, replayed }, lines.join('\n'))
 }
 
@@ -128,6 +128,6 @@ async function readHttpAddresses(deployment: DeployContext, manifest: Manifest):
     return httpAddressesOf(app, await readAppRunners(deployment), manifest)
   } catch (error) {
     const problem = `the addresses of ${app} could not be read: ${(error as Error).message}`
-    return { urls: [], places: [], problem: `${problem}; see \`holdfast app status ${app}\`` }
+    return { urls: [], problem: `${problem}; see \`holdfast app status ${app}\`` }
   }
 }

@@ -51,7 +51,7 @@ async function readHttpAddresses(db: Holdfast, { app, release }: AppStatus): Pro
   return httpAddressesOf(app, runners, manifests?.get(release) ?? {})
 }
 
-function reportDeployed(status: AppStatus, format: number, { urls, places, problem }: HttpAddresses) {
+function reportDeployed(status: AppStatus, format: number, { urls, problem }: HttpAddresses) {
   const { app, state, reason, release, wakeAt, hosts, unfitRunners, failedRelease } = status
   const total = (counts = {}) => Object.values<number>(counts).reduce((sum, count) => sum + count, 0)
   const rows = hosts.map(({ id, runner, libraryVersion, release, phase, load, tasks, unreachable }) => [
@@ -69,7 +69,7 @@ function reportDeployed(status: AppStatus, format: number, { urls, places, probl
   const warnings = [...(failedRelease === null ? [] : [failedRelease]), ...unfitRunners]
     .map(({ message }) => message)
     .filter((message) => message !== reason)
-  const http = problem ?? places.join(', ')
+  const http = problem ?? urls.join(', ')
   const text = [
     `App:      ${app}`,
     formatLine(app, format),

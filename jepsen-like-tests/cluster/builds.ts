@@ -10,7 +10,7 @@ import { messageOf, type Scope, UsageError } from '../runner/command.js'
 const run = promisify(execFile)
 
 /** The oldest commit from which a rolling upgrade must work. Set it to the latest release after each release. */
-export const BASELINE_COMMIT = '69023f63f'
+export const BASELINE_COMMIT = 'd2bfa068d'
 
 /** A compiled checkout of Holdfast. */
 export class Build {

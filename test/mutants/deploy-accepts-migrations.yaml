@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/platform/deploy/operations.ts
     text: |-
-      expectNoMigrations(context, release, manifest)
+      expectNoMigrations(manifest.tasks)
     replacement: |-
       void manifest

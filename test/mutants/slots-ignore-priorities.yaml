@@ -4,8 +4,9 @@ killedBy:
   test: test/app/runtime/limits/priorities-across-hosts
   title: "'long' jobs of priority 1 go before another host's of priority 3"
 edits:
-  - file: src/app/runtime/drivers/runs/dispatcher.ts
+  - file: src/app/runtime/drivers/runs/task-queue.ts
     text: |-
-      SLOT_PRIORITY_FORMAT = 9
+      #frontPriority(): Priority | undefined {
     replacement: |-
-      SLOT_PRIORITY_FORMAT = 99
+      #frontPriority(): Priority | undefined {
+      if (this.size >= 0) return undefined

@@ -17,13 +17,10 @@ const REPLY = proto.ReplyTags
 const REPLY_BYTES_MAX = limits.messageBytesMax - 64 * 1024
 
 /**
- * For each code outside the protocol's base set, the one that clients see if they do not know it. They take an
+ * For each code that this release has added, the one that the clients of the previous release see. They take an
  * unknown code for a malformed frame, and drop the stream with all its calls.
  */
-const FALLBACK_CODES: Partial<Record<ErrorCode, ErrorCode>> = {
-  NOT_FOUND: 'INVALID_ARGUMENT',
-  FAILED_PRECONDITION: 'PERMISSION_DENIED',
-}
+const FALLBACK_CODES: Partial<Record<ErrorCode, ErrorCode>> = {}
 
 const all = Object.values(operations) as unknown as readonly Operation<RequestBody, ReplyBody>[]
 const byTag = new Map(all.map((each) => [each.tags.reply, each]))

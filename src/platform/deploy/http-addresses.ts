@@ -6,10 +6,8 @@ import type { RunnerInfo } from './status.js'
 const FIRST_HTTP_PORT = 7800
 
 export interface HttpAddresses {
-  /** The URLs of the app's ports. A runner of 0.7.0 does not report one. */
+  /** The URLs of the app's ports. */
   readonly urls: readonly string[]
-  /** For each runner that has a port for the app, its URL, or else where to find it. */
-  readonly places: readonly string[]
   /** Says what to do if no runner has a port for the app. It is null if the release is known to need none. */
   readonly problem: string | null
 }
@@ -24,10 +22,9 @@ export function httpAddressesOf(
   const staying = withPort.filter(({ isDraining }) => !isDraining)
   const serving = staying.length > 0 ? staying : withPort
   const urls = serving.flatMap((runner) => urlOf(app, runner) ?? [])
-  const places = serving.map((runner) => urlOf(app, runner) ?? `the --http port of the runner ${runner.name}`)
   const lacksPort = serving.length === 0 && hasHttp !== false
   const problem = lacksPort ? explainMissingPort(app, runners, { hasHttp }) : null
-  return { urls: distinct(urls), places: distinct(places), problem }
+  return { urls: distinct(urls), problem }
 }
 
 function urlOf(app: string, { httpUrls = [] }: RunnerInfo): string | undefined {

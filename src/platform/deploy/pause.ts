@@ -2,6 +2,7 @@
 
 import { mayRepeatWork, type Pause, readHome } from '../../app/runtime/routing/home.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'
+import { readClusterTime } from '../../app/runtime/routing/runner-versions.js'
 import { type DueWork, readDueWork } from '../../app/runtime/storage/inspect/due-work.js'
 import { readHosts } from '../../app/runtime/storage/inspect/lists.js'
 import { clusterIdOf } from '../../client/cluster-id.js'
@@ -12,7 +13,7 @@ import type { AppSpec } from './rows.js'
 import { hasDeployment, tryBatch, updateSpec } from './spec.js'
 import type { DeployContext } from './types.js'
 import { waitForRollout } from './wait-for-rollout.js'
-import { poll, readClusterTime } from './waiting.js'
+import { poll } from './waiting.js'
 
 /** What resuming an app would set off. */
 export interface ResumePreview {

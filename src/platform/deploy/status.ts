@@ -1,6 +1,7 @@
 /** Explains the state of deployed apps from their rows, so that it also works while no runner does. */
 
 import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
+import { RUNNER_LISTED_MS } from '../../app/runtime/routing/runner-versions.js'
 import type { Holdfast } from '../../client/types.js'
 import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
@@ -13,8 +14,6 @@ import { asSeenBy, type ReportedRunner, readRegistrations, withHeartbeat } from 
 import { readAppRows } from './spec.js'
 import type { AppStatus, AppStore } from './types.js'
 
-/** Longer than the time after which runners expire each other, because a reader cannot allow for store outages. */
-const RUNNER_LISTED_MS = 10_000
 const CRASH_SHOWN_MS = 60_000
 const LOSS_SHOWN_MS = 24 * 3_600_000
 /** A runner that its supervisor restarts can join before the old registration has expired. */

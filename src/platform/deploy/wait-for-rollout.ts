@@ -10,6 +10,7 @@ import {
 import { readAppRegistry } from '../../app/runtime/routing/directory.js'
 import { HEARTBEAT_MS } from '../../app/runtime/routing/failure-detector.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'
+import { readClusterTime } from '../../app/runtime/routing/runner-versions.js'
 import { readErrorGroups } from '../../app/runtime/storage/error-groups.js'
 import { describeBuild, describeRefresh, readIndexStatuses } from '../../app/runtime/storage/indexes/status.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -19,7 +20,7 @@ import type { AppSpec, Plan, RolloutFailure } from './rows.js'
 import { readAppRows } from './spec.js'
 import { readAppStatus } from './status.js'
 import type { AppStatus, DeployContext } from './types.js'
-import { poll, readClusterTime, WAIT_TIMEOUT_MS } from './waiting.js'
+import { poll, WAIT_TIMEOUT_MS } from './waiting.js'
 
 /** A host whose last heartbeat is this old has lost its lease, which it may have renewed a little after that heartbeat. */
 const SILENT_MS = ASSIGNMENT_LEASE_MS + 2_000

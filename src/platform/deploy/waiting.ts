@@ -1,9 +1,7 @@
 /** The steps of a deploy that wait for runners. */
-import { deployKeys } from '../../common/base/app-keys.js'
+import { readClusterTime } from '../../app/runtime/routing/runner-versions.js'
 import { formatDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { Version } from '../../common/base/ids.js'
-import { versionMs } from '../../common/base/version.js'
 import { noRunnerMessage, type RunnerInfo, readRunners } from './status.js'
 import type { DeployContext } from './types.js'
 
@@ -47,10 +45,4 @@ export async function waitForRunners(context: DeployContext): Promise<RunnerInfo
   const runners = await poll(context, read)
   if (runners === undefined) throw new HoldfastError('UNAVAILABLE', noRunnerMessage(app))
   return runners
-}
-
-/** Takes the time from an empty write, because the deployer's own clock may be wrong. No release has the number 0. */
-export async function readClusterTime({ db, app }: DeployContext): Promise<number> {
-  const { version } = await db.batch([{ check: deployKeys.release(app, 0), ifAbsent: true }])
-  return versionMs(version as Version)
 }

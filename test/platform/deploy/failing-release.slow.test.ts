@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
 import { entity, RejectedError } from '../../../src/app/index.js'
 import { keys } from '../../../src/app/model/entity/rows.js'
+import { readClusterTime } from '../../../src/app/runtime/routing/runner-versions.js'
 import type { ErrorGroup } from '../../../src/app/runtime/storage/error-groups.js'
 import { readAppHealth } from '../../../src/platform/deploy/health.js'
-import { readClusterTime } from '../../../src/platform/deploy/waiting.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
 

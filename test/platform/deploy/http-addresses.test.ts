@@ -9,8 +9,6 @@ function runner(urls: Readonly<Record<string, string>>, others: Partial<RunnerIn
   return { ...row, isDraining: false, ...others } as RunnerInfo
 }
 
-const runnerOf070 = (...httpApps: string[]) => ({ name: 'old', httpApps, isDraining: false }) as unknown as RunnerInfo
-
 describe('the HTTP addresses of an app', () => {
   const first = runner({ shop: 'https://10.0.0.1:7800', blog: 'https://10.0.0.1:7801' })
   const second = runner({ shop: 'https://10.0.0.2:7800' })
@@ -26,15 +24,7 @@ describe('the HTTP addresses of an app', () => {
     ['leave out a runner that hands its connections over', [first, draining], ['https://10.0.0.1:7800']],
     ['include a stopping runner that nobody replaces', [runner({}), draining], ['https://10.0.0.2:7800']],
   ])('%s', (_, runners, urls) => {
-    expect(httpAddressesOf('shop', runners, HAS_HTTP)).toEqual({ urls, places: urls, problem: null })
-  })
-
-  it('name a runner of 0.7.0 that has a port, but does not report its URL', () => {
-    expect(httpAddressesOf('shop', [runnerOf070('shop')], HAS_HTTP)).toEqual({
-      urls: [],
-      places: ['the --http port of the runner old'],
-      problem: null,
-    })
+    expect(httpAddressesOf('shop', runners, HAS_HTTP)).toEqual({ urls, problem: null })
   })
 })
 
@@ -44,11 +34,6 @@ describe('an app without a port', () => {
   it.each([
     ['there is no runner', [], /start a runner with `--http shop=7800`$/],
     ['its runner is on loopback', [runner({})], /add `--http shop=7800` to its runners.* one at a time$/],
-    [
-      'its runner is of 0.7.0',
-      [runnerOf070('blog')],
-      /add `--http shop=7800` to its runners, each with a port that is free/,
-    ],
     ['its runner is outside loopback', [runner({}, { address: '10.0.0.1' })], /they need --certs for that$/],
     ['another app has the usual port', [runner({ blog: 'http://[::1]:7800' })], /`--http shop=7801`/],
     [

@@ -13,7 +13,7 @@ type SettingsContext = EntityContext<LimiterState, typeof reducers>
 
 /** Returns the deploy of the host on which this handler runs. */
 export function deployOf(ctx: { readonly id: string }): Deploy | undefined {
-  return HandlerContext.senderOf(ctx).definition.deploy?.()
+  return HandlerContext.senderOf(ctx).definition.deploy
 }
 
 /** Returns the generation for a request that `host` sends. After a rollback, a release is active in a new generation. */

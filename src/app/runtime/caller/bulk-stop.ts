@@ -6,7 +6,6 @@
  */
 
 import { HoldfastError } from '../../../common/base/errors.js'
-import { ROUNDS_FORMAT } from '../../model/workflow/rows/run-format.js'
 import { awaitedLimitsOf } from '../../model/workflow/state/permit-state.js'
 import { allSteps, isMainStep, type RunState } from '../../model/workflow/state/run.js'
 import { isRunningTask } from '../../model/workflow/state/status.js'
@@ -86,10 +85,9 @@ function permitClaimsOf(run: RunState): Pick<Claims, 'held' | 'awaited'> {
 
 /**
  * A run does not record when a worker takes one of its tasks, so this asks its owner. Returns undefined if the owner cannot
- * be asked: it may be a host of Holdfast 0.7, or this caller may lack the permission.
+ * be asked, as when this caller lacks the permission.
  */
 async function readStepsAtWorkers({ context, workflow }: BulkChange, id: string): Promise<number[] | undefined> {
-  if (context.directory.format < ROUNDS_FORMAT) return undefined
   try {
     const request = { op: 'stepsAtWorkers', type: workflow.type, id } as const
     return (await context.requests.query(request, context.timeoutMs).promise) as number[]

@@ -2,12 +2,25 @@
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import { isCount } from '../../../common/base/checks.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { APP_FORMAT, FIRST_APP_FORMAT, LIBRARY_VERSION } from '../../../common/base/library.js'
+import {
+  APP_FORMAT,
+  FIRST_APP_FORMAT,
+  isNewerLibrary,
+  LIBRARY_VERSION,
+  OLDEST_HOSTED,
+} from '../../../common/base/library.js'
 import { keys } from '../../model/entity/rows.js'
+import type { AppPorts } from '../base/ports.js'
 import { readChecked } from '../base/row-shapes.js'
 import type { AppIncarnation } from './app-incarnation.js'
 import { readHome } from './home.js'
+import { type AppProcess, describeVersions, tryRaiseFormat } from './raise-format.js'
 import { NO_FORMAT, registryChange, type StoredFormat } from './registry.js'
+
+type HostAccess = Pick<AppPorts, 'db' | 'clock'>
+
+/** An attempt to raise the format fails if a runner or host joins or leaves meanwhile. */
+const JOIN_ATTEMPTS_MAX = 20
 
 /** The app's upgrade was finalized by a later version of Holdfast. */
 export class UnknownFormatError extends HoldfastError {
@@ -55,24 +68,45 @@ export class FormatGuard {
 
 /**
  * Reads the app's format for a host that is starting. The first host stores it, because a deployer may not write to
- * the registry.
+ * the registry. It also raises a format that is too old to be hosted, but no further than it must, so that the previous
+ * version can go on hosting the app.
  *
  * @throws UnknownFormatError
+ * @throws HoldfastError `FAILED_PRECONDITION` if the format is too old, and a live runner or host knows no later one.
  */
-export async function joinFormat(db: Holdfast, app: string, incarnation: AppIncarnation): Promise<FormatGuard> {
-  const stored = await readFormat(db, app)
-  if (stored !== NO_FORMAT) return new FormatGuard(db, app, stored)
+export async function joinFormat(ports: HostAccess, app: string, incarnation: AppIncarnation): Promise<FormatGuard> {
+  const { db } = ports
+  for (let attempt = 0; attempt < JOIN_ATTEMPTS_MAX; attempt++) {
+    const stored = await readFormat(db, app)
+    if (stored.number >= OLDEST_HOSTED.format) return new FormatGuard(db, app, stored)
+    if (stored === NO_FORMAT) await storeFirstFormat(db, app, incarnation)
+    else await tryRaiseToOldestHosted(ports, app)
+  }
+  const problem = `cannot host the app ${app}: its format was not raised, because runners or hosts keep joining or leaving`
+  throw new HoldfastError('UNAVAILABLE', `${problem}; stop those that restart in a loop, and try again`)
+}
+
+async function storeFirstFormat(db: Holdfast, app: string, incarnation: AppIncarnation): Promise<void> {
   const number = (await readHome(db, app)).home?.format ?? FIRST_APP_FORMAT
   try {
     const put = { put: keys.format(app), value: number, codec: 'msgpack', ifAbsent: true } as const
-    const { version } = await db.batch([incarnation.check, put, registryChange(app)])
-    return new FormatGuard(db, app, { number, version })
+    await db.batch([incarnation.check, put, registryChange(app)])
   } catch (error) {
     if ((error as HoldfastError).code !== 'CONDITION_FAILED') throw error
     // Either the app was deleted, and this throws, or another host was faster.
     await incarnation.expectCurrent()
-    return joinFormat(db, app, incarnation)
   }
+}
+
+async function tryRaiseToOldestHosted({ db, clock }: HostAccess, app: string): Promise<void> {
+  const { format, libraryVersion } = OLDEST_HOSTED
+  const isInTheWay = (version: string) => isNewerLibrary(libraryVersion, version)
+  const refusalFor = (processes: readonly AppProcess[]) => {
+    const problem = `Holdfast ${LIBRARY_VERSION} must raise its format to ${format}, but ${describeVersions(processes)}`
+    const advice = `first stop every runner and host that is older than ${libraryVersion}, or upgrade them to that version`
+    return new HoldfastError('FAILED_PRECONDITION', `cannot host the app ${app}: ${problem}; ${advice}`)
+  }
+  await tryRaiseFormat({ db, clock, app }, { format, isInTheWay, refusalFor })
 }
 
 /** Returns `NO_FORMAT` until the app's first host has started. */

@@ -6,7 +6,6 @@ import { APP_FORMAT } from '../../../common/base/library.js'
 import { versionMs } from '../../../common/base/version.js'
 import type { Deploy } from '../../model/entity/deploy.js'
 import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.js'
-import { LIMIT_DEPLOY_FORMAT } from '../../model/workflow/rows/run-format.js'
 import type { AppPorts } from '../base/ports.js'
 import { isHeartbeatRow, readChecked } from '../base/row-shapes.js'
 import { coalesced } from '../base/timing.js'
@@ -105,9 +104,9 @@ export class Directory {
     return Math.min(this.#registry.format.number, APP_FORMAT)
   }
 
-  /** The code of this process, if it is a deployed host, and if the app's format allows it to say so. */
+  /** The code of this process, if it is a deployed host. */
   get deploy(): Deploy | undefined {
-    return this.format >= LIMIT_DEPLOY_FORMAT ? this.#ports.deploy : undefined
+    return this.#ports.deploy
   }
 
   /** The conditions that stop the writes of a host once its app has been deleted, or has a format that it does not know. */

@@ -10,7 +10,7 @@ const EXPECTATION_TICKS = 1
 
 interface SlotRequest {
   readonly count: number
-  /** An owner does not say this until its app's upgrade from Holdfast 0.7 is finalized. */
+  /** The priority of the owner's most urgent task, if it has one that any worker may get. */
   readonly priority?: Priority | undefined
 }
 

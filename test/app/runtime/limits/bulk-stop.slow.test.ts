@@ -1,9 +1,6 @@
 /** A bulk cancel or terminate never starts a run that it is going to stop, whatever that run waits for. */
 import { describe, expect, it } from 'vitest'
 import { type App, fn, limit, type RunList, type Workflow, workflow } from '../../../../src/app/index.js'
-import { keys } from '../../../../src/app/model/entity/rows.js'
-import { registryChange } from '../../../../src/app/runtime/routing/registry.js'
-import { FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
 import { pauseApp, resumeApp } from '../../../../src/platform/deploy/pause.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { errorOf, type Fixture, scenario, upTo } from '../entities/fixtures.js'
@@ -145,18 +142,6 @@ describe.each(['cancel', 'terminate'] as const)('a bulk %s', (verb) => {
       }))
   })
 })
-
-it.each<Wait>(["a task's limit", 'one of several limits', 'a slot of a function'])(
-  'before an upgrade is finalized, a bulk terminate starts no run that waits for %s',
-  (wait) =>
-    withBacklog(wait, async ({ cluster, began, countOpen }) => {
-      const format = { put: keys.format('test'), value: FIRST_APP_FORMAT }
-      await cluster.db.batch([format, registryChange('test')], { codec: 'msgpack' })
-      await openRuns(await cluster.app({ name: 'test' })).terminate()
-      expect(await countOpen()).toBe(0)
-      expect(began).toEqual([])
-    }),
-)
 
 it.each<Wait>(["a run's limit", "a task's limit", 'a slot of a task'])(
   'after the hosts were down, a bulk cancel under a pause starts no run that waits for %s',

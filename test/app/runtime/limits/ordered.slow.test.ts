@@ -3,12 +3,10 @@ import { consumer, entity, graph, limit, type Priority, schedule, task, workflow
 import { keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import { LIMITER } from '../../../../src/app/model/limit/protocol.js'
 import { readLimitHolders } from '../../../../src/app/runtime/storage/inspect/limit-holders.js'
-import { FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
 import { pauseApp, resumeApp } from '../../../../src/platform/deploy/pause.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { sampleSeeds } from '../../../support/cases.js'
-import { errorOf, setAppFormat, suspend } from '../entities/fixtures.js'
-import { limitsOf } from './fixtures.js'
+import { errorOf, suspend } from '../entities/fixtures.js'
 import { all, type Item, inOrder, OrderedApp, range, type Start } from './ordered-fixtures.js'
 
 const itemOf = (n: number, key = 'k'): Item => ({ n, key })
@@ -550,29 +548,5 @@ describe('a deploy that makes a limit ordered', () => {
       await t.expectOrder(range(0, 20))
     }
     return t.run(body, { hosts: [[before]] })
-  })
-
-  // A run of the later format gives way instead.
-  it('breaks a deadlock with a run of 0.7.0 that acquires its limits the other way round', () => {
-    const account = limit('account', { concurrency: 1, perKey: true }).key('a')
-    const t = new OrderedApp({ limit: [account, inOrder.key('k')] })
-    const before = t.workflow('deliver', { limit: [account, unordered.key('k')] })
-    const blocker = t.workflow('blocker', { limit: account })
-    const body = async () => {
-      await setAppFormat(t.cluster, FIRST_APP_FORMAT)
-      const blocking = await t.app.start(blocker, { ...itemOf(0, 'other'), does: 'holds' })
-      await t.sleep(100)
-      await t.app.start(before, itemOf(0), { id: 'k0' })
-      await t.sleep(100)
-      await t.hosts[0]!.restart({ modules: [...t.modules, blocker] })
-      await t.add({ n: 1 })
-      await t.sleep(1_000)
-      await blocking.signal('go')
-      await t.expectOrder([0])
-      expect(await t.runOf(1).describe()).toMatchObject({ status: 'cancelled' })
-      expect(JSON.stringify(await t.runOf(1).history())).toContain('hold the limits that the others need')
-      expect((await limitsOf(t.cluster.db)).flatMap(({ next }) => next)).toEqual([])
-    }
-    return t.run(body, { hosts: [[before, blocker]] })
   })
 })

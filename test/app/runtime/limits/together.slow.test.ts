@@ -1,12 +1,8 @@
 /** Work that has not begun does not keep other work from a permit that it could use now. */
 import { describe, expect, it } from 'vitest'
 import { fn, graph, type Limit, limit, type StartOptions, task, workflow } from '../../../../src/app/index.js'
-import { keys } from '../../../../src/app/model/entity/rows.js'
-import { LIMITER } from '../../../../src/app/model/limit/protocol.js'
 import { genericLimiter } from '../../../../src/app/runtime/storage/inspect/limits.js'
-import { shardsOf } from '../../../../src/app/runtime/storage/inspect/lists.js'
-import { APP_FORMAT, FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
-import { type Fixture, scenario, setAppFormat, suspend, upTo } from '../entities/fixtures.js'
+import { type Fixture, scenario, suspend, upTo } from '../entities/fixtures.js'
 import { Calls, limitsOf, type Work } from './fixtures.js'
 
 const SHARDS = { shards: 2 }
@@ -249,54 +245,4 @@ describe('a run that holds a, and whose step needs b, beside a job that has give
       expect({ status, error }).toEqual({ status: 'completed', error: undefined })
     }),
   )
-})
-
-describe('in an app whose upgrade from 0.7.0 is not finalized', () => {
-  const limits = { export: [provider, renderer], lookup: [provider], preview: [renderer] }
-
-  it('nothing is stored that a limiter or a run of 0.7.0 would misread', () =>
-    withQueue('fn', limits, async (queue) => {
-      await setAppFormat(queue.cluster, FIRST_APP_FORMAT)
-      await queue.fill('export', { count: 12, ms: 10_000 })
-      await queue.waitOf('lookup', { priority: 1 })
-      let stored = ''
-      const limiters = shardsOf({ app: 'test', ...LIMITER })
-      for (const shard of [...limiters, ...shardsOf({ app: 'test', type: 'export', ...SHARDS })]) {
-        const rows = queue.cluster.db.scan({ prefix: keys.shardRecord(shard) })
-        for await (const { value } of rows) stored += JSON.stringify(value)
-      }
-      expect(stored).toContain('permitQueued')
-      expect(stored).not.toMatch(/combination|demand|"claim"|gaveWay|graceUntil|"needs"/)
-    }))
-
-  it('a backlog from before finalizing and one from after it do not deadlock', () =>
-    withQueue('fn', limits, async (queue) => {
-      const { fill, calls, cluster } = queue
-      await setAppFormat(queue.cluster, FIRST_APP_FORMAT)
-      await fill('preview', { count: 2, ms: 8_000 })
-      await fill('export', { count: 4, ms: 700 }, () => ({ priority: 5 }))
-      await setAppFormat(queue.cluster, APP_FORMAT)
-      await fill('export', { count: 20, ms: 700 })
-      await fill('lookup', { count: 20, ms: 10 })
-      await fill('export', { count: 20, ms: 700 }, () => ({ priority: 5 }))
-      await cluster.clock.sleep('1m')
-      expect(calls.all).toHaveLength(66)
-      expect(calls.peak('export')).toBe(2)
-      expect(await limitsOf(cluster.db)).toEqual([])
-    }))
-
-  it('a job that has begun to give way does not deadlock on a host that has yet to learn of finalizing', () => {
-    const [a, b] = [limit('a', { concurrency: 1 }), limit('b', { concurrency: 1 })]
-    return withQueue('fn', { both: [a, b], a: [a], b: [b] }, async ({ fill, calls, cluster }) => {
-      await fill('b', { count: 1, ms: 30_000 })
-      await fill('a', { count: 1, ms: 10_000 })
-      await fill('both', { count: 1, ms: 10 })
-      await cluster.clock.sleep('1s')
-      // The job has asked for `a` in the new format, and now asks for `b` as such a host would.
-      await setAppFormat(cluster, FIRST_APP_FORMAT)
-      await fill('both', { count: 1, ms: 10 })
-      await cluster.clock.sleep('1m')
-      expect(calls.labels).toEqual(['b', 'a', 'both', 'both'])
-    })
-  })
 })

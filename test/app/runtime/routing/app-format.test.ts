@@ -8,7 +8,7 @@ import { PROTOCOL } from '../../../../src/browser/protocol.js'
 import { clusterIdOf } from '../../../../src/client/cluster-id.js'
 import type { Holdfast } from '../../../../src/client/index.js'
 import { deployKeys } from '../../../../src/common/base/app-keys.js'
-import { APP_FORMAT, FIRST_APP_FORMAT } from '../../../../src/common/base/library.js'
+import { APP_FORMAT, OLDEST_HOSTED } from '../../../../src/common/base/library.js'
 import { errorOf, List, scenario, take } from '../entities/fixtures.js'
 
 const NEXT_FORMAT = APP_FORMAT + 1
@@ -35,7 +35,7 @@ describe('the format of an app', () => {
 
   it.each([
     ['that of the deployer that has created the app', { format: NEXT_FORMAT }, NEXT_FORMAT],
-    ["the first one if the app's home names none", {}, FIRST_APP_FORMAT],
+    ["the oldest that is hosted if the app's home names none", {}, OLDEST_HOSTED.format],
   ])('is %s', (_, home, format) =>
     scenario({ hosts: 0 }, async ({ cluster }) => {
       const { db } = cluster

@@ -6,8 +6,6 @@
 import { RejectedError } from '../../entity/calls/outcome.js'
 import { HandlerContext } from '../../entity/context.js'
 import type { EntityContext } from '../../entity/types.js'
-import { GIVE_WAY_FORMAT, ROUNDS_FORMAT } from '../rows/run-format.js'
-import { appFormatOf } from '../rows/run-log.js'
 import type { EarlierParses } from '../state/parsing.js'
 import { hasResult, isFinished, type RunEntityState, type RunState, stopOf } from '../state/run.js'
 import type { StopEvent } from './advance.js'
@@ -45,19 +43,9 @@ export function expectActive(ctx: RunContext, run: RunState, consequence: string
   if (reason !== undefined) throw rejection('FINISHED', `${ctx.id} will end as ${reason.status}, so ${consequence}`)
 }
 
-/** Whether events may have the fields of `ROUNDS_FORMAT`, which the hosts of Holdfast 0.7 would ignore. */
-export function hasRoundsFormat(ctx: RunContext): boolean {
-  return appFormatOf(HandlerContext.senderOf(ctx).definition) >= ROUNDS_FORMAT
-}
-
-/** Whether requests for permits may have the fields of `GIVE_WAY_FORMAT`. */
-export function mayGiveWay(ctx: RunContext): boolean {
-  return appFormatOf(HandlerContext.senderOf(ctx).definition) >= GIVE_WAY_FORMAT
-}
-
 /** Returns the data of the event for a cancel, or for the timeout of the run. */
 export function stopEventOf(ctx: RunContext): StopEvent {
-  const spansRounds = requireRun(ctx).function !== undefined && hasRoundsFormat(ctx)
+  const spansRounds = requireRun(ctx).function !== undefined
   return { at: ctx.nowMs, ...(spansRounds && { spansRounds }) }
 }
 

@@ -35,11 +35,6 @@ export function combinationOf(run: RunState, step: Holder, limit: string): Combi
   return { otherLimits: others.map(({ id }) => hash(id)), kind, ...(isReturning && { isReturning }) }
 }
 
-/** Whether a limiter may ask for one of the work's permits. */
-export function hasDemand(run: RunState, step: Holder): boolean {
-  return neededPermitsOf(run, step).some((permit) => demandOf(permit) !== undefined)
-}
-
 /**
  * Returns how long work that has just been queued with this request keeps its other permits in any case. Only returning work
  * has such a grace period.

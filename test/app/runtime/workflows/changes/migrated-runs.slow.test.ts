@@ -1,12 +1,10 @@
 /** Holdfast 0.7.0 has migrated runs to newer versions. Those go on, and one that it left in the middle can be repaired. */
 import { describe, expect, it } from 'vitest'
 import type { Run } from '../../../../../src/app/index.js'
-import { keys } from '../../../../../src/app/model/entity/rows.js'
-import { registryChange } from '../../../../../src/app/runtime/routing/registry.js'
 import { APP_FORMAT, FIRST_APP_FORMAT } from '../../../../../src/common/base/library.js'
 import { replayOpenRuns } from '../../../../../src/platform/deploy/replay-check.js'
 import { loadRows } from '../../../../support/saved-rows.js'
-import { errorOf } from '../../entities/fixtures.js'
+import { errorOf, setAppFormat } from '../../entities/fixtures.js'
 import { PRODUCTION, type Scenario, withHost } from '../fixtures.js'
 import { EUROS, importOf, MIGRATED_RUNS, MIGRATIONS, plansOf, TIP_EUROS } from './migrated-runs.js'
 
@@ -23,22 +21,16 @@ interface Upgraded extends Scenario {
   send(run: Run, name: string, data: string): Promise<void>
 }
 
-/** Hosts the runs with the code that 0.7.0 had: version 2 of `plan`, with its migrations. The upgrade is not finalized. */
+/** Hosts the runs with version 2 of `plan`, which 0.7.0 had. The upgrade is not finalized. */
 function afterUpgrade(body: (upgraded: Upgraded) => Promise<void>): Promise<void> {
   const play = async (scenario: Scenario) => {
     const { cluster, addHost } = scenario
     const settle = () => cluster.clock.sleep('10s')
-    const setFormat = async (format: number) => {
-      await cluster.db.batch([{ put: keys.format('test'), value: format }, registryChange('test')], {
-        codec: 'msgpack',
-      })
-      await settle()
-    }
     await scenario.hosts[0]!.close()
-    await setFormat(FIRST_APP_FORMAT)
+    await setAppFormat(cluster, FIRST_APP_FORMAT)
     const app = await loadRows(cluster, MIGRATED_RUNS)
     const effects: string[] = []
-    const host = await addHost([plansOf(effects, MIGRATIONS).second, importOf({ onFailure: 'fail' }, effects)])
+    const host = await addHost([plansOf(effects).second, importOf({ onFailure: 'fail' }, effects)])
     await settle()
     await body({
       ...scenario,
@@ -47,29 +39,18 @@ function afterUpgrade(body: (upgraded: Upgraded) => Promise<void>): Promise<void
       effects,
       plans: plansOf(effects),
       deploy: (...modules) => host.restart({ modules }).then(settle),
-      finalize: () => setFormat(APP_FORMAT),
+      finalize: () => setAppFormat(cluster, APP_FORMAT).then(settle),
       send: (run, name, data) => run.signal(name, data).then(settle),
     })
   }
   return withHost([], play, PRODUCTION)
 }
 
-describe('a definition that still has migrations', () => {
-  it('is loaded with one warning', () =>
-    afterUpgrade(async ({ hosts }) => {
-      const warnings = hosts[0]!.logs.filter((line) => line.includes('has migrations'))
-      expect(warnings).toEqual([expect.stringMatching(/^warn: .*plan@2 has migrations, which have no effect/)])
-    }))
-
-  it('migrates no run', () =>
-    afterUpgrade(async ({ app, effects, plans, deploy, send }) => {
-      await deploy(plans.first, plansOf(effects, MIGRATIONS).second)
-      const run = await app.start(plans.first, { euros: 5 }, { id: 'new' })
-      await send(run, 'order', 'bill')
-      await send(run, 'order', 'bill')
-      expect(effects).toEqual(['new: 5 euros', 'new: 5 euros'])
-    }))
-})
+it('a host that no runner has started refuses a workflow with migrations', () =>
+  withHost([], async ({ addHost }) => {
+    const error = await errorOf(addHost([plansOf([], MIGRATIONS).second]))
+    expect(error).toMatch(/^INVALID_ARGUMENT.*plan@2 has migrations.*remove migrations/)
+  }))
 
 describe('a run that 0.7.0 has migrated', () => {
   it('goes on through further rounds, before and after finalizing', () =>
@@ -151,30 +132,27 @@ it("a deploy's replay of the open runs accepts the release that follows the advi
     expect(report).toMatchObject({ checked: ['migrated', ...HALF_MIGRATED].length, diverged: [] })
   }))
 
-describe('after finalizing, an endless run of 0.7.0', () => {
+describe('an endless run of 0.7.0', () => {
   it('gets the deployed onFailure in its next round', () =>
-    afterUpgrade(async ({ app, effects, deploy, finalize, send }) => {
+    afterUpgrade(async ({ app, effects, deploy, send }) => {
       const run = app.getRun('import', 'endless')
       await deploy(importOf({}, effects))
-      await finalize()
       await send(run, 'next', 'not JSON')
       expect((await run.describe()).status).toBe('stuck')
     }))
 
   it('gets the deployed runTimeout in its next round', () =>
-    afterUpgrade(async ({ app, effects, deploy, finalize, send }) => {
+    afterUpgrade(async ({ app, effects, deploy, send }) => {
       const run = app.getRun('import', 'endless')
       await deploy(importOf({ runTimeout: '5s', cleanupTimeout: '1s' }, effects))
-      await finalize()
       expect((await run.describe()).status).toBe('running')
       await send(run, 'next', '3')
       expect((await run.describe()).status).toBe('failed')
     }))
 
   it('cleans up after a cancel that meets the end of its round', () =>
-    afterUpgrade(async ({ app, effects, finalize, send }) => {
+    afterUpgrade(async ({ app, effects, send }) => {
       const run = app.getRun('import', 'endless')
-      await finalize()
       await run.cancel()
       await send(run, 'next', '3')
       expect({ effects, status: (await run.describe()).status }).toEqual({ effects: ['release'], status: 'cancelled' })

@@ -1,7 +1,7 @@
 /** A queue or a pause does not count toward `cleanupTimeout`, and a cleanup that hangs is still given up. */
 import { describe, expect, it } from 'vitest'
 import { fn, limit, NonRetryableError, task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
-import { BACKLOG_MS, commitsOf, DELAYS, type Delay, type Setup, useFirstFormat, withFlow } from './fixtures.js'
+import { BACKLOG_MS, DELAYS, type Delay, type Setup, withFlow } from './fixtures.js'
 
 type Context = WorkflowContext<unknown>
 
@@ -171,19 +171,5 @@ it('steps that run at the same time count only once', () => {
     await run.cancel()
     await rental.sleep(15_000)
     expect(rental.effects).toEqual(['locked'])
-  })
-})
-
-it('a cleanup is stored as 0.7.0 expects, until the upgrade is finalized', () => {
-  const rental = new Rental()
-  const handler = (ctx: Context) => BEGINNINGS['a return']!(ctx, () => rental.cleanUp(ctx))
-  return rental.run(handler, async (setup) => {
-    await useFirstFormat(setup)
-    const run = await setup.app.start('flow')
-    await run.signal('go')
-    await rental.sleep(1_000)
-    const commits = await commitsOf(setup, run.id)
-    expect(commits).toContain('isCleaningUp')
-    expect(commits).not.toMatch(/cleanupClock/i)
   })
 })

@@ -1,7 +1,5 @@
 import { type WorkflowContext, type WorkflowOptions, workflow } from '../../../../../src/app/index.js'
 import { keys } from '../../../../../src/app/model/entity/rows.js'
-import { registryChange } from '../../../../../src/app/runtime/routing/registry.js'
-import { FIRST_APP_FORMAT } from '../../../../../src/common/base/library.js'
 import { pauseApp, resumeApp } from '../../../../../src/platform/deploy/pause.js'
 import type { SimulatedHost } from '../../../../../src/testing/index.js'
 import type { SimHost } from '../../../../../src/testing/simulator/hosts/host.js'
@@ -53,13 +51,6 @@ export function withFlow(
     await body({ ...scenario, worker: await addWorker(), addWorker, addOwner: () => scenario.addHost(ownerModules) })
   }
   return withHost(ownerModules, run, PRODUCTION)
-}
-
-/** Puts the app into the format that it has while hosts of 0.7.0 may still run. */
-export async function useFirstFormat({ cluster }: Scenario): Promise<void> {
-  const writes = [{ put: keys.format('test'), value: FIRST_APP_FORMAT }, registryChange('test')]
-  await cluster.db.batch(writes, { codec: 'msgpack' })
-  await cluster.clock.sleep('5s')
 }
 
 /** Returns the stored commits of a run of `flow` as JSON. */

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { fn, graph, limit, type Run, task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { errorOf } from '../../entities/fixtures.js'
-import { commitsOf, DELAYS, type Delay, type Setup, useFirstFormat, withFlow } from './fixtures.js'
+import { commitsOf, DELAYS, type Delay, type Setup, withFlow } from './fixtures.js'
 
 type Handler = (ctx: WorkflowContext<unknown>, input: unknown) => Promise<unknown>
 
@@ -165,14 +165,6 @@ describe('a signal that comes just too late', () => {
       const run = await addTwice(setup)
       expect(await run.result()).toEqual(['close call'])
     }))
-
-  it('is stored as 0.7.0 expects, until the upgrade is finalized', () =>
-    withFlow(collect, async (setup) => {
-      await useFirstFormat(setup)
-      const commits = await commitsOf(setup, (await addTwice(setup)).id)
-      expect(commits).toContain('signalsOffered')
-      expect(commits).not.toContain('"until"')
-    }))
 })
 
 it('a wait for a past date takes no late signal after a deploy has added a handler', () => {
@@ -201,19 +193,6 @@ it('a wait for a past date takes no late signal after a deploy has added a handl
     expect(await run.result({ timeout: '5m' })).toBe('expired')
   })
 })
-
-it('a wait for a past date is stored as 0.7.0 expects, until the upgrade is finalized', () =>
-  withFlow(
-    (ctx) => ctx.sleep('overdue', new Date(0)),
-    async (setup) => {
-      await useFirstFormat(setup)
-      const run = await setup.app.start('flow')
-      await run.result()
-      const commits = await commitsOf(setup, run.id)
-      expect(commits).toContain('notBefore')
-      expect(commits).not.toContain('hasPastDate')
-    },
-  ))
 
 describe('a graph in a paused app', () => {
   const decide = task('decide', (_, isApproved: unknown, _other: null) => verdictOf(isApproved))
