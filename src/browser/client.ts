@@ -48,6 +48,10 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
   const context = { requests, views: new Views(requests, inputs), inputs, timeoutMs }
   const query = (fields: RequestFields) => ask(context, fields, { timeoutMs })
   const lists = new Lists({ ...context, clock: ports.clock, query })
+  connection.onCallerEnded = (error) => {
+    context.views.dropValues(error)
+    inputs.restartFailed()
+  }
   const client = {
     get status() {
       return connection.status
@@ -93,11 +97,7 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
       context.views.restartRun(address)
       return runHandle(context, address)
     },
-    reconnect() {
-      connection.reconnect()
-      context.views.restartFailed()
-      inputs.restartFailed()
-    },
+    reconnect: () => connection.reconnect(),
     close: () => requests.close(),
   }
   return client as unknown as Client<Config>

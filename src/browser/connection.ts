@@ -8,8 +8,10 @@ import { toBase64 } from './values.js'
 
 /** The time to get a token, open a socket and be greeted. A deployed app may have to wake up first. */
 const OPEN_MS = 10_000
-/** How often `token` is asked for a new value after a refusal. */
+/** How often `token` is asked for a new value. */
 const TOKEN_POLL_MS = 3_000
+/** After a new token, the socket of the old one is kept this long. With the poll, a login thus ends within five seconds. */
+const OLD_TOKEN_MS = 1_900
 /** A socket that breaks sooner than this counts as a failed attempt. */
 const STABLE_MS = 3_000
 
@@ -23,6 +25,14 @@ interface ConnectionUser {
   onRefused(error: ClientError): void
 }
 
+/** An attempt to open a socket. It has no link while it waits for its token. */
+interface Attempt {
+  link?: Link
+  token?: string
+  /** It only finds out whose a new token is. If that is the current caller, the current socket stays. */
+  readonly isProbe: boolean
+}
+
 /** Keeps a socket open while there are requests. It reconnects after failures, and moves when the server asks. */
 export class Connection {
   status: ClientStatus = 'idle'
@@ -30,12 +40,19 @@ export class Connection {
   link: Link | null = null
   /** Whom the last socket was authenticated as. Undefined if the next one may well be somebody else's. */
   caller: string | null | undefined
+  /** Counts the calls of `endCaller`. Whatever has arrived under an earlier count must not be shown. */
+  callersEnded = 0
+  /** The cluster's time at the last of those calls, or Infinity until a socket tells the time. */
+  callerEndedMs = 0
+  /** Drops what the client holds for the caller. It gets the error, if the server has ended the login. */
+  onCallerEnded = (_error?: ClientError): void => {}
   readonly statusListeners = new Set<(status: ClientStatus) => void>()
   readonly #ports: ClientPorts
   readonly #getToken: ClientOptions['token']
   readonly #user: ConnectionUser
-  /** The attempt to open a socket. It has no link while it waits for its token. */
-  #attempt: { link?: Link; token?: string } | null = null
+  #attempt: Attempt | null = null
+  /** The caller whose values the page may be showing. Unlike `caller`, it outlasts an idle time. */
+  #shownCaller: string | null | undefined
   /** The socket before a move. Its messages are ignored, but it keeps the caller present until the watches have moved. */
   #previous: Link | null = null
   /** The last socket that was greeted. It still tells the time after it has closed. */
@@ -69,8 +86,17 @@ export class Connection {
   reconnect(): void {
     if (this.status === 'closed') return
     this.#hadLogin = false
+    this.#shownCaller = undefined
     this.#disconnect()
     this.#connect()
+    this.endCaller()
+  }
+
+  /** Says that the page may have another user from now on. */
+  endCaller(error?: ClientError): void {
+    this.callersEnded++
+    this.callerEndedMs = this.nowMs() ?? Number.POSITIVE_INFINITY
+    this.onCallerEnded(error)
   }
 
   close(): void {
@@ -79,13 +105,11 @@ export class Connection {
   }
 
   /**
-   * If the socket is anonymous although the page has a token or had a login, the token has probably expired. This then
-   * waits for a new one, and returns true.
+   * Whether the socket is anonymous although the page has a token or had a login. The token has then probably expired, and
+   * another socket follows once there is a new one.
    */
-  maybeAwaitLogin(): boolean {
-    if (this.caller !== null || (this.#token === '' && !this.#hadLogin)) return false
-    if (this.#attempt === null) this.#pollToken(this.#token)
-    return true
+  get awaitsLogin(): boolean {
+    return this.caller === null && (this.#token !== '' || this.#hadLogin)
   }
 
   finishMove(): void {
@@ -98,10 +122,10 @@ export class Connection {
     this.#setStatus('connecting')
   }
 
-  /** Opens a socket, unless the token is still `refusedToken`. */
-  async #open(refusedToken?: string): Promise<void> {
+  /** Opens a socket, unless the token is still `knownToken`. */
+  async #open(knownToken?: string): Promise<void> {
     this.#abandonAttempt()
-    const attempt: { link?: Link; token?: string } = {}
+    const attempt: Attempt = { isProbe: knownToken !== undefined }
     this.#attempt = attempt
     this.#setTimer(this.#openMs, () => {
       // The server may be working through a crowd, and each new attempt joins the end of its queue.
@@ -115,10 +139,12 @@ export class Connection {
     }
     if (this.#attempt !== attempt) return
     const { token } = attempt
+    if (token === this.#token && attempt.isProbe && this.link !== null) return this.#pollToken(token)
     if (!this.#user.hasRequests()) return this.#rest()
     if (token === undefined) return this.#retry()
-    // An anonymous socket may have been lost while it waited for a new token, and must then be replaced anyway.
-    if (token === refusedToken && this.status !== 'connecting') return this.#pollToken(token)
+    // A socket may have been lost during the call of `token`, and must then be replaced anyway.
+    if (token === knownToken && this.status !== 'connecting') return this.#pollToken(token)
+    if (attempt.isProbe && this.link !== null) this.#setTimer(OLD_TOKEN_MS, () => this.#retry())
     try {
       const link: Link = new Link(this.#ports, protocolsFor(token), {
         onMessage: (message) => this.#onMessage(link, token, message),
@@ -133,7 +159,7 @@ export class Connection {
   /** A later version of the server may send further kinds of messages, which are ignored. */
   #onMessage(link: Link, token: string, message: ServerMessage): void {
     if (link === this.#previous) return
-    if (message.op === 'hello') this.#attach(link, token, message.caller)
+    if (message.op === 'hello') this.#onHello(link, token, message.caller)
     else if (message.op === 'move') void this.#open()
     else if (message.op === 'reply' || message.op === 'update' || message.op === 'error') this.#user.onResponse(message)
     else if (message.op !== 'refused') return
@@ -141,20 +167,29 @@ export class Connection {
     else this.#refuse(new ClientError(message.error), token)
   }
 
-  #attach(link: Link, token: string, caller: string | null): void {
+  /** Some token functions give a new token at each call, so a move for each would keep restarting the watches. */
+  #onHello(link: Link, token: string, caller: string | null): void {
+    const isSameLogin = this.#attempt?.isProbe && this.link !== null && caller === this.caller
+    this.#token = token
+    if (!isSameLogin) this.#attach(link, caller)
+    else this.#pollToken(token)
+  }
+
+  #attach(link: Link, caller: string | null): void {
     this.#attempt = null
-    this.#cancelTimer()
+    this.#pollToken(this.#token)
     this.finishMove()
     this.#previous = this.link
     this.link = null
     this.#user.onDetached(true)
-    this.link = link
     this.#newest = link
+    if (this.#shownCaller !== undefined && this.#shownCaller !== caller) this.endCaller()
+    this.#shownCaller = caller
+    this.callerEndedMs = Math.min(this.callerEndedMs, link.nowMs())
+    this.link = link
     this.#openMs = OPEN_MS
     this.caller = caller
-    this.#token = token
     this.#hadLogin ||= caller !== null
-    if (this.#hadLogin) this.maybeAwaitLogin()
     this.#attachedMs = this.#ports.clock.monotonicMs()
     this.#user.onAttached()
     this.#setStatus('connected')
@@ -172,21 +207,30 @@ export class Connection {
   }
 
   #retry(): void {
+    // Nothing has confirmed that the current socket's caller is still the page's user.
+    const unconfirmed = this.#attempt?.isProbe ? this.link : null
     this.#abandonAttempt()
+    if (unconfirmed !== null) {
+      unconfirmed.close(CLOSE_CODES.reconnect)
+      return this.#onLost(unconfirmed)
+    }
     this.#setTimer(backoffMs(this.#ports.random, this.#failures, BACKOFF), () => void this.#open())
     this.#failures++
   }
 
   #refuse(error: ClientError, token: string): void {
+    this.#shownCaller = undefined
     this.#disconnect()
+    // A page must not go on showing what a user could see before logging out.
+    this.endCaller(error)
     this.#pollToken(token)
     this.#setStatus('refused')
     this.#user.onRefused(error)
   }
 
-  #pollToken(refusedToken: string): void {
+  #pollToken(knownToken: string): void {
     this.#abandonAttempt()
-    if (this.#getToken !== undefined) this.#setTimer(TOKEN_POLL_MS, () => void this.#open(refusedToken))
+    if (this.#getToken !== undefined) this.#setTimer(TOKEN_POLL_MS, () => void this.#open(knownToken))
   }
 
   /** Stays without a socket until the next request. */

@@ -13,6 +13,8 @@ export async function* readOutput(
   { after, child, signal }: RemoteOutputOptions = {},
 ): AsyncGenerator<RemoteOutputEvent> {
   let position = after
+  let yieldedPosition = after
+  let { callersEnded } = requests.connection
   let buffered: RemoteOutputEvent[] = []
   let end: { error?: ClientError } | undefined
   let stop: (() => void) | undefined
@@ -39,8 +41,20 @@ export async function* readOutput(
   signal?.addEventListener('abort', onAbort)
   try {
     while (!signal?.aborted) {
-      if (buffered.length > 0) yield buffered.shift()!
-      else if (end?.error !== undefined) throw end.error
+      // The next user of the page may not be allowed to read what has arrived for the last.
+      if (callersEnded !== requests.connection.callersEnded) {
+        callersEnded = requests.connection.callersEnded
+        stop?.()
+        stop = undefined
+        end = undefined
+        buffered = []
+        position = yieldedPosition
+      }
+      const event = buffered.shift()
+      if (event !== undefined) {
+        yieldedPosition = event.position
+        yield event
+      } else if (end?.error !== undefined) throw end.error
       else if (end !== undefined) return
       else {
         stop ??= request()

@@ -14,6 +14,11 @@ const RETRY_DELAYS_MS = [50, 250, 1_000]
 const NOT_FORWARDED =
   /^(:|content-|if-|(host|origin|accept|accept-encoding|connection|keep-alive|upgrade|te|trailer|transfer-encoding|expect|last-event-id)$)/i
 
+interface Answer {
+  readonly json: unknown
+  readonly readMs: number
+}
+
 /**
  * Reads a view, a list or a published value for a page that is being rendered on a server. It makes an HTTP request
  * with the visitor's headers, so `authenticate` and `authorize` apply as they do to the page's socket. Render the `value`
@@ -47,9 +52,9 @@ export async function preloadView(
   const forwarded = entries
     .filter(([name, value]) => value !== undefined && !NOT_FORWARDED.test(name))
     .map(([name, value]): [string, string] => [name, String(value)])
-  const json = await getWithRetries(urlOf(String(url), JSON.parse(key)), forwarded)
+  const { json, readMs } = await getWithRetries(urlOf(String(url), JSON.parse(key)), forwarded)
   // Cloning turns a Buffer, which frameworks cannot send to a page, into the Uint8Array that the page's watch gets.
-  return { key, value: structuredClone(fromJson(json)) }
+  return { key, value: structuredClone(fromJson(json)), readMs }
 }
 
 function urlOf(base: string, fields: RequestFields): URL {
@@ -75,7 +80,7 @@ function encodeSegment(segment = ''): string {
 }
 
 /** A deploy or a crash closes connections that `fetch` keeps alive. A socket would reconnect, so a page should not fail. */
-async function getWithRetries(url: URL, headers: [string, string][]): Promise<unknown> {
+async function getWithRetries(url: URL, headers: [string, string][]): Promise<Answer> {
   const signal = AbortSignal.timeout(TIMEOUT_MS)
   for (const delayMs of RETRY_DELAYS_MS) {
     try {
@@ -89,7 +94,7 @@ async function getWithRetries(url: URL, headers: [string, string][]): Promise<un
   return get(url, headers, signal)
 }
 
-async function get(url: URL, headers: [string, string][], signal: AbortSignal): Promise<unknown> {
+async function get(url: URL, headers: [string, string][], signal: AbortSignal): Promise<Answer> {
   const unavailable = (problem: string) =>
     clientError('UNAVAILABLE', `${url.origin}${url.pathname} ${problem}; check that the app is served there`)
   // A framework may cache what `fetch` returns, and a redirect would take the visitor's headers elsewhere.
@@ -99,9 +104,10 @@ async function get(url: URL, headers: [string, string][], signal: AbortSignal): 
     if (!['TypeError', 'TimeoutError'].includes(error.name)) throw error
     throw unavailable(`did not answer (${error.cause ?? error})`)
   })
-  if (response.status === 204) return undefined
+  const readMs = Number(response.headers.get('holdfast-time'))
+  if (response.status === 204) return { json: undefined, readMs }
   const json: unknown = await response.json().catch(() => undefined)
-  if (response.ok && json !== undefined) return json
+  if (response.ok && json !== undefined) return { json, readMs }
   const error = json as WireError | undefined
   if (typeof error?.code !== 'string') throw unavailable(`answered with the status ${response.status} and no view`)
   throw new ClientError({ ...error, details: fromJson(error.details) })

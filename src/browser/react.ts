@@ -8,13 +8,19 @@ import { clientError, expectOnlyOptions } from './errors.js'
 import type { Preloaded, ViewSelector, ViewState, ViewValue } from './types.js'
 import { LOADING, storeOf, type ViewStore } from './view-store.js'
 
-const NO_VIEW: ViewStore = { owner: LOADING, key: '', subscribe: () => () => {}, getSnapshot: () => LOADING }
+const NO_VIEW: ViewStore = {
+  owner: LOADING,
+  key: '',
+  subscribe: () => () => {},
+  getSnapshot: () => LOADING,
+  isOfCaller: () => false,
+}
 
 /** The options of {@link useView}. */
 export interface UseViewOptions<Value> {
   /**
    * The result of `preloadView`. Its value is rendered on the server, and with `isStale` in the page until the watch has
-   * a value of its own. It is ignored for any other view, id or arguments.
+   * a value of its own. It is ignored for any other view, id or arguments, and if the page's caller has changed since it was read.
    */
   readonly preloaded?: Preloaded<Value> | undefined
 }
@@ -51,9 +57,10 @@ export function useView(
 /** A server shares one client among all visitors. It never subscribes, so the preloaded value stays out of that client. */
 function bind(store: ViewStore, preloaded: Preloaded<unknown> | undefined) {
   const initial = preloaded?.key === store.key ? { ...LOADING, value: preloaded.value } : LOADING
+  const usable = () => (store.isOfCaller(preloaded?.readMs ?? 0) ? initial : LOADING)
   return {
-    subscribe: (onChange: () => void) => store.subscribe(onChange, initial),
-    getSnapshot: () => store.getSnapshot() ?? initial,
+    subscribe: (onChange: () => void) => store.subscribe(onChange, usable()),
+    getSnapshot: () => store.getSnapshot() ?? usable(),
     getServerSnapshot: () => initial,
   }
 }

@@ -213,7 +213,9 @@ export class Requests {
     if (wire.isOutcome) pending.mayHaveRun = false
     if (wire.mayHaveBeenApplied) pending.mayHaveRun = true
     const isDenied = wire.code === 'PERMISSION_DENIED' || wire.code === 'UNAUTHENTICATED'
-    if (isDenied && pending.spec.onInterrupted !== undefined && this.connection.maybeAwaitLogin()) {
+    // Only the end of the socket's login makes a denial worth another try.
+    if (isDenied && wire.isRetryable) this.connection.endCaller(error)
+    if (isDenied && pending.spec.onInterrupted !== undefined && this.connection.awaitsLogin) {
       // The request stays in its queue, so the next socket sends it again.
       const report = pending.spec.onViewError ?? pending.spec.onInterrupted
       return report(error)

@@ -7,7 +7,8 @@ import type { ClientError } from './errors.js'
 export interface ClientOptions {
   /**
    * Returns the user's token, which `authenticate` finds in the header `Authorization: Bearer`. It is called for each
-   * new socket. Cookies need no option.
+   * new socket, and every three seconds while one is open, so it should return a cached token. The socket follows a change of
+   * the user within five seconds, and is closed while the function throws. Cookies need no option.
    * @defaultValue no token
    */
   readonly token?: (() => string | null | undefined | Promise<string | null | undefined>) | undefined
@@ -143,6 +144,8 @@ export interface Preloaded<Value> {
   readonly key: string
   /** The value of the view. That of a run is undefined until it is published. */
   readonly value: Value
+  /** When the value was read, in cluster time, so that it is never shown to a later user of the page. @diagnostic */
+  readonly readMs?: number
 }
 
 /** The options of {@link Watchable.watch}. */
@@ -392,7 +395,7 @@ export interface Client<Config = UntypedConfig> {
     workflow: Name,
     id: string,
   ): RemoteRun<ItemsOf<ApiOf<Own>, 'workflow', Name>, Name>
-  /** Replaces the socket, which keeps the credentials of its handshake, and restarts failed watches. Call it after a login or logout. */
+  /** Replaces the socket, drops the values of all views, and restarts their watches. Call it after a login or logout. */
   reconnect(): void
   /** Closes the socket for good. Watches end, and unanswered requests fail with `CANCELLED` or `OUTCOME_UNKNOWN`. */
   close(): void

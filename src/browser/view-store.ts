@@ -15,6 +15,8 @@ export interface ViewStore {
   subscribe(onChange: () => void, initial: ViewState<unknown>): () => void
   /** Returns undefined while nobody subscribes. */
   getSnapshot(): ViewState<unknown> | undefined
+  /** Whether the page still has the user that it had at this time of the cluster. */
+  isOfCaller(readMs: number): boolean
 }
 
 export function storeOf(handle: object, view: unknown): ViewStore {

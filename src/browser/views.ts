@@ -66,6 +66,7 @@ export class Views {
       key,
       subscribe: (onChange, initial) => this.#subscribe(fields, onChange, initial),
       getSnapshot: () => this.#watches.get(key)?.state,
+      isOfCaller: (readMs) => readMs >= this.#requests.connection.callerEndedMs,
     }
   }
 
@@ -74,16 +75,19 @@ export class Views {
     return [...this.#watches.values()]
   }
 
-  /** Tries again the watches that have failed for good, because another login may be allowed to see them. */
-  restartFailed(): void {
-    for (const watch of this.#watches.values()) if (watch.stop === undefined) this.#start(watch)
+  /** Forgets what an earlier caller has got. Watches that have ended start again, because the next may get other answers. */
+  dropValues(error?: ClientError): void {
+    for (const watch of this.#watches.values()) {
+      this.#setState(watch, error === undefined ? LOADING : { ...LOADING, error })
+      if (watch.stop === undefined) this.#start(watch)
+    }
   }
 
   /** Restarts the watches of a run that the page has just started. They may have found no run, or an earlier one. */
   restartRun({ type, id }: Pick<RequestFields, 'type' | 'id'>): void {
     for (const watch of this.#watches.values()) {
       if (watch.fields.type !== type || watch.fields.id !== id) continue
-      if (watch.stop === undefined || watch.awaitsSuccessor) setState(watch, LOADING)
+      if (watch.stop === undefined || watch.awaitsSuccessor) this.#setState(watch, LOADING)
       watch.stop?.()
       this.#start(watch)
     }
@@ -98,10 +102,10 @@ export class Views {
     }
     if (!this.#watches.has(key)) this.#inputs.countWatch(fields, 1)
     this.#watches.set(key, watch)
-    if (watch.state === LOADING && initial.value !== undefined) setState(watch, initial)
+    if (watch.state === LOADING && initial.value !== undefined) this.#setState(watch, initial)
     watch.listeners.add(listener)
     if (watch.stop === undefined) this.#start(watch)
-    else notify(listener, { state: watch.state, isReset: true })
+    else this.#notify(listener, { state: watch.state, isReset: true })
     return () => {
       watch.listeners.delete(listener)
       // React unsubscribes and subscribes again in one step, which should not restart the watch.
@@ -120,7 +124,7 @@ export class Views {
   }
 
   #start(watch: SharedWatch): void {
-    const publish = (state: ViewState<unknown>, isReset?: boolean) => setState(watch, state, isReset)
+    const publish = (state: ViewState<unknown>, isReset?: boolean) => this.#setState(watch, state, isReset)
     const onError = (error: unknown) => {
       const { code } = error as ClientError
       watch.stop = undefined
@@ -155,11 +159,7 @@ export class Views {
         releaseWaiters(watch, sequence)
       },
       onViewError: (error) => publish({ ...LOADING, error }),
-      onInterrupted: (error) => {
-        // A page must not go on showing what a user could see before logging out.
-        const value = this.#requests.connection.status === 'refused' ? undefined : watch.state.value
-        publish({ value, error, isStale: true })
-      },
+      onInterrupted: (error) => publish({ value: watch.state.value, error, isStale: true }),
       onReply: () => {
         watch.stop = undefined
         if (!watch.awaitsSuccessor) return
@@ -174,12 +174,18 @@ export class Views {
       onError(error)
     }
   }
-}
 
-function setState(watch: SharedWatch, state: ViewState<unknown>, isReset = false): void {
-  watch.state = state
-  for (const listener of watch.listeners) notify(listener, { state, isReset })
-  if (hasFailed(watch)) releaseWaiters(watch)
+  #setState(watch: SharedWatch, state: ViewState<unknown>, isReset = false): void {
+    watch.state = state
+    for (const listener of watch.listeners) this.#notify(listener, { state, isReset })
+    if (hasFailed(watch)) releaseWaiters(watch)
+  }
+
+  /** Listeners are called later, by when the page may have logged out and cleared what it had drawn. */
+  #notify(listener: Listener, change: Change): void {
+    const { connection } = this.#requests
+    notify((count) => count === connection.callersEnded && listener(change), connection.callersEnded)
+  }
 }
 
 /** Whether the watch shows an error instead of a value. It may yet recover. */

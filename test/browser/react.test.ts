@@ -169,6 +169,25 @@ describe('useView with a preloaded value', () => {
     expect(states[0]).toMatchObject({ value, isStale: true })
   })
 
+  it('drops it when the page logs out, also for a component that mounts later', async () => {
+    render('a')
+    await expect.poll(requests).toEqual(['watch a'])
+    client.reconnect()
+    await expect.poll(() => states[0]!.value).toBeUndefined()
+    render('a', 'a')
+    expect(states.map(({ value }) => value)).toEqual([undefined, undefined])
+  })
+
+  it('shows a value that was read after a login', async () => {
+    render('b')
+    await expect.poll(requests).toEqual(['watch b'])
+    client.reconnect()
+    vi.stubGlobal('fetch', async () => Response.json(8, { headers: { 'Holdfast-Time': String(Date.now()) } }))
+    preloaded = await preloadView(client.entity('room', 'a'), ['scores', { top: 3 }], { url: 'http://localhost' })
+    render('b', 'a')
+    expect(states[1]!.value).toBe(8)
+  })
+
   it('refuses a bare value', () => {
     preloaded = { rows: [] } as never
     expect(() => renderToString(createElement(Probe, { id: 'a', at: 0 }))).toThrow('the whole result')

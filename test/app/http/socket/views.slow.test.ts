@@ -178,7 +178,9 @@ describe('the connection of a client', () => {
       const client = world.connect({ token: () => String(world.fixture.app.nowMs() + 60_000) })
       const seen = observe(client)
       await world.sleep(100_000)
-      expect([seen.errors, client.status, world.sockets.length]).toEqual([[], 'connected', 4])
+      // The other sockets have only asked whose each new token is.
+      const used = world.sockets.filter(({ down }) => down.frames.join().includes('"update"'))
+      expect([seen.errors, client.status, used.length]).toEqual([[], 'connected', 4])
     })
   })
 
