@@ -20,7 +20,7 @@ COPY deploy/monitoring deploy/monitoring
 COPY deploy/systemd deploy/systemd
 RUN npm run package
 # Keep only the dependencies of the two packages, and add the AWS SDK for backups to S3. All versions come from the lock file.
-RUN npm pkg delete devDependencies overrides peerDependencies peerDependenciesMeta \
+RUN npm pkg delete dependencies.holdfast-server devDependencies overrides peerDependencies peerDependenciesMeta \
  && npm pkg set 'dependencies.@aws-sdk/client-s3=3' \
  && npm install --ignore-scripts --no-audit --no-fund \
  && for name in holdfast holdfast-server; do \

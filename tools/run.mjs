@@ -248,7 +248,7 @@ if (task === undefined) {
 if (process.env.CI_BUILT_CHECKOUT !== root) {
   await withLock(join(root, 'dist', '.lock'), async () => {
     await install(root)
-    await unlessUpToDate(root, () => build(root))
+    await unlessUpToDate(root, '.built', () => build(root))
   })
 }
 const code = await start(task, args)

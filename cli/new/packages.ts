@@ -24,16 +24,20 @@ export interface HoldfastPackages {
 export async function providePackages(project: string): Promise<HoldfastPackages> {
   const version = packageVersion()
   if (isFromRegistry(serverRoot, version)) return { sdk: version, server: version }
-  const destination = join(project, VENDOR)
-  const isCheckout = serverRoot === packageRoot()
-  if (isCheckout) {
-    const { pack } = await import(pathToFileURL(join(serverRoot, 'tools/lib/pack.mjs')).href)
-    await pack(serverRoot, destination)
-  } else await repack([packageRoot(), serverRoot], destination)
+  await writeTarballs(join(project, VENDOR))
   return {
     sdk: `file:${VENDOR}/holdfast-${version}.tgz`,
     server: `file:${VENDOR}/holdfast-server-${version}.tgz`,
   }
+}
+
+async function writeTarballs(destination: string): Promise<void> {
+  if (serverRoot !== packageRoot()) return repack([packageRoot(), serverRoot], destination)
+  const packer = join(serverRoot, 'tools/lib/pack.mjs')
+  // A package that was made from a checkout has neither its sources nor its tools, and so brings the tarballs along.
+  if (!existsSync(packer)) return cpSync(join(serverRoot, 'dist', VENDOR), destination, { recursive: true })
+  const { pack } = await import(pathToFileURL(packer).href)
+  await pack(serverRoot, destination)
 }
 
 /**

@@ -19,7 +19,7 @@ afterEach(() => rmSync(checkout, { recursive: true }))
 
 async function buildsAgain(): Promise<boolean> {
   const build = vi.fn()
-  await unlessUpToDate(checkout, build)
+  await unlessUpToDate(checkout, '.built', build)
   return build.mock.calls.length > 0
 }
 
@@ -31,17 +31,17 @@ it.each([
   ['a deleted source', true, () => rmSync(join(checkout, 'a.ts'))],
   ['a deleted output', true, () => rmSync(join(checkout, 'dist/a.js'))],
 ])('after %s, a build is needed: %s', async (_, isNeeded, change) => {
-  await unlessUpToDate(checkout, () => write('dist/a.js', 'output'))
+  await unlessUpToDate(checkout, '.built', () => write('dist/a.js', 'output'))
   change()
   expect(await buildsAgain()).toBe(isNeeded)
 })
 
 it('repeats a build during which a source has changed', async () => {
-  await unlessUpToDate(checkout, () => write('a.ts', 'edited source'))
+  await unlessUpToDate(checkout, '.built', () => write('a.ts', 'edited source'))
   expect(await buildsAgain()).toBe(true)
 })
 
 it('repeats a build that has failed', async () => {
-  await expect(unlessUpToDate(checkout, () => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
+  await expect(unlessUpToDate(checkout, '.built', () => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
   expect(await buildsAgain()).toBe(true)
 })

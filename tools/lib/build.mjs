@@ -1,4 +1,4 @@
-import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { generate } from './generate.mjs'
@@ -6,10 +6,25 @@ import { SERVER } from './packages.mjs'
 import { runOrExit } from './processes.mjs'
 
 const OUTPUT_SUFFIXES = ['.d.ts', '.js.map', '.js']
+const SERVER_LINK = 'tools/packages/server-link'
 const SHOP_PAGE = 'examples/shop/page'
 
-/** Compiles incrementally into dist, removes the output of deleted source files there, and bundles the command line tool. */
+/** Compiles the whole checkout incrementally, with its tests and examples. */
 export async function build(root) {
+  await compile(root, 'tsconfig.json')
+  // The examples import the server by its name. A copy of the checkout that shares its node_modules must find its own.
+  cpSync(join(root, SERVER_LINK), join(root, 'dist', 'node_modules', SERVER.name), { recursive: true })
+  // The shop's server reads its page from beside its own file.
+  cpSync(join(root, SHOP_PAGE), join(root, 'dist', SHOP_PAGE), { recursive: true })
+}
+
+/** Compiles only what users install. */
+export function buildProduct(root) {
+  return compile(root, 'tools/packages/tsconfig.json')
+}
+
+/** Compiles a project into dist, removes the output of deleted source files there, and bundles the command line tool. */
+async function compile(root, project) {
   if (!existsSync(join(root, 'dist', 'holdfast'))) console.error('compiling')
   await generate(root)
   const { bundleClient } = await import('./bundle-client.mjs')
@@ -17,10 +32,7 @@ export async function build(root) {
   pruneOrphans(root)
   // The native compiler is ten times faster. The `typescript` package remains for tools that need its API.
   const tsc = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc')
-  await runOrExit(process.execPath, [tsc, '-p', root], { cwd: root })
-  linkServerPackage(root)
-  // The shop's server reads its page from beside its own file.
-  cpSync(join(root, SHOP_PAGE), join(root, 'dist', SHOP_PAGE), { recursive: true })
+  await runOrExit(process.execPath, [tsc, '-p', project], { cwd: root })
   // Throws if a call in proto/ declares no permission.
   const { declaredPermissions } = await import(
     pathToFileURL(join(root, 'dist/src/common/grpc/declared-permissions.js'))
@@ -29,22 +41,6 @@ export async function build(root) {
   // Discard rolldown's stdout, which only lists the output files.
   const rolldown = join(root, 'node_modules', 'rolldown', 'bin', 'cli.mjs')
   await runOrExit(process.execPath, [rolldown, '-c'], { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] })
-}
-
-/**
- * Lets the compiled examples import the server package by its name, as users do. The SDK needs no such link, because
- * the checkout has its name.
- */
-function linkServerPackage(root) {
-  const folder = join(root, 'dist', 'node_modules', SERVER.name)
-  mkdirSync(folder, { recursive: true })
-  const exports = {}
-  for (const [subpath, module] of Object.entries(SERVER.exports)) {
-    const file = `${module.replaceAll('/', '-')}.mjs`
-    writeFileSync(join(folder, file), `export * from '../../${module}.js'\n`)
-    exports[subpath] = `./${file}`
-  }
-  writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: SERVER.name, exports }))
 }
 
 function pruneOrphans(root) {

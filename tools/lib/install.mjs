@@ -8,7 +8,7 @@ import { runOrExit } from './processes.mjs'
  * This is not an npm pre-script, because a user's `ignore-scripts` setting would disable that.
  */
 export async function install(root) {
-  const stampFile = join(root, 'node_modules', '.holdfast-installed')
+  const stampFile = stampFileOf(root)
   const stamp = stampOf(root)
   if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === stamp) return
   console.error('installing packages (npm ci)')
@@ -17,6 +17,17 @@ export async function install(root) {
     cwd: root,
   })
   writeFileSync(stampFile, stamp)
+}
+
+/** Records npm's own install in the checkout as complete, and returns whether it is: it may lack the development dependencies. */
+export function adoptInstall(root) {
+  const isComplete = existsSync(join(root, 'node_modules', 'typescript-native'))
+  if (isComplete) writeFileSync(stampFileOf(root), stampOf(root))
+  return isComplete
+}
+
+function stampFileOf(root) {
+  return join(root, 'node_modules', '.holdfast-installed')
 }
 
 function stampOf(root) {

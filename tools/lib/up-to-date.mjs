@@ -5,9 +5,9 @@ import { join } from 'node:path'
 const OUTPUT = /\/(dist|generated)\//
 const IGNORED = /^\.|^node_modules$|^test-report-|\.md$/
 
-/** Calls `build`, unless no source and no output has changed since it last succeeded. */
-export async function unlessUpToDate(root, build) {
-  const stampFile = join(root, 'dist', '.built')
+/** Calls `build`, unless no source and no output has changed since it last succeeded. `stamp` names its file in dist. */
+export async function unlessUpToDate(root, stamp, build) {
+  const stampFile = join(root, 'dist', stamp)
   const { sources, outputs } = fingerprintsOf(root)
   if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === sources + outputs) return
   await build()
