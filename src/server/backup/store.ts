@@ -11,8 +11,8 @@ export type BackupFolder = 'manifests' | 'chunks'
 export interface BackupStore {
   readonly location: string
   /**
-   * Lists file names in any order. May include the temporary file of an interrupted `write`, whose name starts with the
-   * intended name.
+   * Lists all file names in any order, or fails. May include the temporary file of an interrupted `write`, whose name
+   * starts with the intended name.
    */
   list(folder: BackupFolder, prefix: string): Promise<readonly string[]>
   /** Returns null if the file does not exist. */

@@ -140,8 +140,6 @@ describe('an encrypted location', () => {
   it('works on S3', async () => {
     const s3 = await startFakeS3()
     onTestFinished(() => s3.close())
-    const env = { AWS_ENDPOINT_URL: s3.url, AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret' }
-    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
     await succeeds(`create s3://backups/shop --backup-key ${key} ${online()}`)
     await db.delete('customers/zenobia')
     const restore = `restore-data s3://backups/shop --prefix customers/ ${online()}`

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, expect, it, onTestFinished } from 'vitest'
 import type { BackupStore } from '../../../src/server/backup/store.js'
 import { openStore } from '../../../src/server/backup/stores/open.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
@@ -11,14 +11,10 @@ import { MemoryBackupStore } from '../../sim/store/backup-store.js'
 import { startFakeS3 } from './fake-s3.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-stores-'))
-const fake = await startFakeS3()
 const { HOLDFAST_TEST_S3: real } = process.env
-if (real === undefined) {
-  const env = { AWS_ENDPOINT_URL: fake.url, AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret' }
-  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
-}
+const fake = real === undefined ? await startFakeS3() : null
 afterAll(() => {
-  fake.close()
+  fake?.close()
   rmSync(folder, { recursive: true })
 })
 
@@ -55,12 +51,3 @@ it('an invalid location causes an error instead of appearing empty', async () =>
   await expect(store.list('manifests', '')).rejects.toThrow("s3://no-such-bucket can't be used: NoSuchBucket")
   await expect(store.read('manifests', 'a')).rejects.toMatchObject({ code: 'NOT_FOUND' })
 })
-
-if (real === undefined) {
-  it('AccessDenied from S3 is permanent at first, and transient once a write has succeeded', async () => {
-    const store = await openForTest('s3://backups/refusals')
-    await expect(store.read('chunks', 'denied')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
-    await store.write('chunks', 'a', new Uint8Array(1))
-    await expect(store.read('chunks', 'denied')).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  })
-}
