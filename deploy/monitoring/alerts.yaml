@@ -1,6 +1,6 @@
 # docs/reference/metrics.md explains the metrics. "critical" means that calls are failing or soon will. Tests: test/deploy/alerts.yaml.
 #
-# These rules watch one cluster. Every selector names it in the label holdfast_cluster, and so does every alert. For another cluster,
+# These rules watch one cluster. Their selectors name it in the label holdfast_cluster, and so does every alert. For another cluster,
 # load a copy in which that name is replaced, as the Helm chart does. See docs/guides/monitoring.md.
 groups:
   - name: holdfast
@@ -23,6 +23,16 @@ groups:
         labels: { severity: warning, holdfast_cluster: "default" }
         annotations:
           summary: No job scrapes the nodes of this cluster with the label holdfast_cluster, so no other alert on them can fire.
+      # Nothing tells which cluster such a job belongs to, so every copy of these rules reports it. It may hide critical alerts.
+      - alert: HoldfastJobWithoutCluster
+        expr: >-
+          count by (job) (up{holdfast_cluster="",job=~"(holdfast|app-hosts|app-runners|backup-follow).*"}
+          or holdfast_ready{holdfast_cluster=""} or holdfast_host_store_up{holdfast_cluster=""}
+          or holdfast_runner_hosts{holdfast_cluster=""} or holdfast_backup_lag_seconds{holdfast_cluster=""})
+        for: 2m
+        labels: { severity: critical, holdfast_cluster: "default" }
+        annotations:
+          summary: The job {{ $labels.job }} lacks the label holdfast_cluster, so no other alert sees it. Set that in its relabel_configs.
       - alert: HoldfastNotReady
         expr: holdfast_ready{holdfast_cluster="default"} == 0
         for: 5m

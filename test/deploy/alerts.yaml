@@ -29,6 +29,14 @@ tests:
         exp_samples: [{ labels: '{}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'up{instance="a",job="app-hosts-bad"}', values: 1x30 }
+      - { series: 'up{holdfast_cluster="default",instance="a",job="app-hosts-good"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HoldfastJobWithoutCluster",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{job="app-hosts-bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_ready{holdfast_cluster="default",instance="bad",job="holdfast"}', values: 0x30 }
       - { series: 'holdfast_ready{holdfast_cluster="default",instance="good",job="holdfast"}', values: 1x10 0 0 1x18 }
     promql_expr_test:

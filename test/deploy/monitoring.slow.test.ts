@@ -12,7 +12,14 @@ import { root } from '../conventions/project.js'
 import { ServerFixture } from '../server/support.js'
 import { guide } from './lifecycle/guides.js'
 import { readDeployFile } from './manifests.js'
-import { hasPromtool, type MonitoredCluster, rulesOf, testIsolation } from './two-clusters.js'
+import {
+  hasPromtool,
+  isAboutOneCluster,
+  type MonitoredCluster,
+  rulesOf,
+  testIsolation,
+  testRules,
+} from './two-clusters.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -74,7 +81,7 @@ function selectorsIn(expr: string): string[] {
 }
 
 describe('the label holdfast_cluster', () => {
-  it.each(alerts)('is in every selector of $alert, and in its labels', ({ expr, labels }) => {
+  it.each(alerts.filter(isAboutOneCluster))('is in every selector of $alert, and in its labels', ({ expr, labels }) => {
     for (const selector of selectorsIn(expr)) expect(selector).toContain('{holdfast_cluster="default"')
     expect(labels.holdfast_cluster).toBe('default')
   })
@@ -112,6 +119,29 @@ describe.skipIf(!hasPromtool)('Prometheus (needs promtool)', () => {
     expect(promtool('test', 'rules', 'test/deploy/alerts.yaml')).toMatchObject({ status: 0 })
   })
 
+  it.each([
+    ['some nodes, which are down', 'up{job="holdfast-b"}', 'holdfast-b'],
+    ['hosts that are down', 'up{job="app-hosts"}', 'app-hosts'],
+    ['runners that are down', 'up{job="app-runners"}', 'app-runners'],
+    ['a continuous backup that is down', 'up{job="backup-follow"}', 'backup-follow'],
+    ['nodes, under another name', 'holdfast_ready{job="pods"}', 'pods'],
+    ['hosts, under another name', 'holdfast_host_store_up{job="pods"}', 'pods'],
+    ['runners, under another name', 'holdfast_runner_hosts{job="pods"}', 'pods'],
+    ['a continuous backup, under another name', 'holdfast_backup_lag_seconds{job="pods"}', 'pods'],
+    ['another program', 'up{job="postgres"}', null],
+    ['another cluster', 'up{job="app-hosts-staging",holdfast_cluster="staging"}', null],
+  ])('pages for a job without the label of this cluster only if it may be ours: %s', (_, series, job) => {
+    const nodes = { series: 'up{holdfast_cluster="default",job="holdfast"}', values: '1x10' }
+    const check = {
+      expr: 'count by (job, holdfast_cluster) (ALERTS{alertstate="firing",severity="critical"})',
+      eval_time: '10m',
+      exp_samples: job === null ? [] : [{ labels: `{job="${job}",holdfast_cluster="default"}`, value: 1 }],
+    }
+    const test = { interval: '1m', input_series: [nodes, { series, values: '0x10' }], promql_expr_test: [check] }
+    const { status, output } = testRules([alerts], [test])
+    expect(status, output).toBe(0)
+  })
+
   describe('with a second cluster, set up as the guide says', () => {
     const section = guide('monitoring', 'Monitoring several clusters')
     const production: MonitoredCluster = { name: 'default', rules: alerts, relabel: (series) => series }
@@ -130,7 +160,7 @@ describe.skipIf(!hasPromtool)('Prometheus (needs promtool)', () => {
       }
     })
 
-    it.each(alerts)('fires $alert for the failing cluster alone', ({ alert }) => {
+    it.each(alerts.filter(isAboutOneCluster))('fires $alert for the failing cluster alone', ({ alert }) => {
       const { status, output } = testIsolation(alert, production, staging)
       expect(status, output).toBe(0)
     })

@@ -34,6 +34,9 @@ export const hasPromtool = spawnSync('promtool', ['--version']).status === 0
 
 export const rulesOf = ({ groups }: { groups: { rules: Rule[] }[] }) => groups.flatMap(({ rules }) => rules)
 
+/** This alert is about the series that belong to no cluster, so it alone cannot be isolated. */
+export const isAboutOneCluster = ({ alert }: Rule) => alert !== 'HoldfastJobWithoutCluster'
+
 // The default schema would read the values 0x30 as a hexadecimal number.
 const cases: AlertCase[] = parse(readDeployFile('../test/deploy/alerts.yaml'), { schema: 'failsafe' }).tests
 

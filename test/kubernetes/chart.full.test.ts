@@ -17,6 +17,7 @@ import { root } from '../conventions/project.js'
 import { readDeployFile } from '../deploy/manifests.js'
 import {
   hasPromtool,
+  isAboutOneCluster,
   type MonitoredCluster,
   rulesOf,
   type Series,
@@ -580,7 +581,7 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
       ).toEqual([])
     })
 
-    it.each(rulesOf(parse(readDeployFile('monitoring/alerts.yaml'))))(
+    it.each(rulesOf(parse(readDeployFile('monitoring/alerts.yaml'))).filter(isAboutOneCluster))(
       'fires $alert for the failing release alone',
       ({ alert }) => {
         const { status, output } = testIsolation(alert, production, staging)
