@@ -64,7 +64,7 @@ describe('one node', () => {
     expect((await runHoldfast('put', 'a', 'kept', '-e', endpoint)).code).toBe(0)
     await first.stop('SIGKILL')
 
-    const second = start('--port', '0')
+    const second = start('--port', '0', '--moved')
     const again = await listening(second)
     expect(await runHoldfast('get', 'a', '-e', again)).toMatchObject({ code: 0, out: 'kept\n' })
     expect(await second.stop('SIGTERM')).toBe(0)

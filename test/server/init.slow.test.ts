@@ -28,7 +28,6 @@ function membershipOf(overrides: Partial<MembershipDeps> = {}): Membership {
     dialer: plainDialer,
     incarnation: 1 as IncarnationId,
     hasMoved: false,
-    isKnownToOthers: false,
     self: () => ({ clientAddress: 'here:1', peerAddress: 'here:2' }),
     join: [],
     logger: silentLogger,

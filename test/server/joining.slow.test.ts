@@ -1,8 +1,9 @@
-import { readdir, rm } from 'node:fs/promises'
+import { cp, readdir, rm } from 'node:fs/promises'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { nodesTable, statusSummary } from '../../cli/output/status-tables.js'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { initCluster } from '../../src/client/index.js'
+import { forkNode } from '../../src/server/offline/fork.js'
 import { rejoinNode } from '../../src/server/offline/rejoin.js'
 import { callIdentify, callJoin } from '../../src/server/peers/peer-calls.js'
 import { WAIT } from '../support/wait.js'
@@ -33,6 +34,42 @@ describe('a cluster that starts with one node', () => {
     for (let count = 0; count < 2; count++) await (await fixture.node([first.peer])).start()
     const { ranges } = await untilUnderReplicated(0)
     expect(ranges.map(({ replicas }) => replicas.length)).toEqual([3, 3])
+  })
+
+  describe('is copied, and while the original is down, the copy', () => {
+    const shared = new ServerFixture()
+    let original: TestNode
+    beforeAll(async () => {
+      original = (await shared.cluster(1))[0]!
+      await (await shared.connect([original])).put('a', 'kept')
+      await original.stop()
+    })
+    afterAll(() => shared.clear())
+
+    async function newCopy(): Promise<TestNode> {
+      const copy = await fixture.node()
+      await cp(original.directory, copy.directory, { recursive: true })
+      return copy
+    }
+
+    test('does not start at a new address, because it would repeat the work of the apps', async () => {
+      const copy = await newCopy()
+      await expect(copy.start()).rejects.toMatchObject({
+        code: 'FAILED_PRECONDITION',
+        message: expect.stringMatching(/but was started at .*holdfast node fork.*--moved/),
+      })
+    })
+
+    test.each<[string, (copy: TestNode) => Promise<unknown>]>([
+      ['with --moved', (copy) => copy.start({ moved: true })],
+      ['after a fork', (copy) => forkNode({ dataDir: copy.directory, name: 'staging' }).then(() => copy.start())],
+    ])('starts %s, and then restarts without a flag', async (_, start) => {
+      const copy = await newCopy()
+      await start(copy)
+      await copy.stop()
+      await copy.start()
+      expect(await (await fixture.connect([copy])).get('a')).toBe('kept')
+    })
   })
 
   test('keeps a replication factor of 1 that was asked for', async () => {
@@ -218,7 +255,7 @@ describe('a node that does not belong is rejected without crashing any node', ()
     await a2!.stop()
     await b!.stop()
     Object.assign(b!, { peer: a2!.peer, client: a2!.client })
-    await b!.start()
+    await b!.start({ moved: true })
     const reason = `belongs to cluster ${clusters[0]}, expected ${clusters[1]}`
     expect(await b!.lines.find(/warn: session from.*node 1/)).toContain(`node 1 at ${a1!.peer} ${reason}`)
     expect(await a1!.lines.find(/warn: session to node 2.*belongs to cluster/)).toContain(reason)

@@ -40,11 +40,6 @@ export interface MembershipDeps {
   readonly incarnation: IncarnationId
   /** Whether the operator confirmed that this node was moved to another address. */
   readonly hasMoved: boolean
-  /**
-   * Whether other nodes may have seen this node. If so, a copy of its directory must not start, because those nodes
-   * would afterwards reject the original as outdated.
-   */
-  readonly isKnownToOthers: boolean
   readonly self: () => { clientAddress: string; peerAddress: string }
   /** Peer addresses named by --join. */
   readonly join: readonly string[]
@@ -109,10 +104,8 @@ export class Membership {
       this.#repeat(() => this.#tryJoin())
       return this.#repeat(() => this.#resumeBootstrap(), POLL_INTERVAL_MS)
     }
-    const { dataDir, incarnation, isKnownToOthers } = this.#deps
+    const { dataDir, incarnation, hasMoved } = this.#deps
     const { peerAddress: address } = this.#deps.self()
-    // A node without peers may move freely. But beside its running original, it would repeat the work of all apps.
-    const hasMoved = this.#deps.hasMoved || !isKnownToOthers
     await checkNotACopy(this.#identity, { dataDir, peerAddress: address, incarnation, hasMoved }, this.#deps.dialer)
     await checkJoinAddresses(this.#identity, this.#joinAddresses, this.#deps.dialer)
     // The new address is persisted together with this incarnation, when the WAL is opened.

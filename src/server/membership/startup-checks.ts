@@ -50,7 +50,8 @@ export interface AddressCheck {
 /**
  * Checks that the data directory is not a copy. A directory that is started at a new address was either moved or
  * copied, and its contents do not tell which. If a copy runs while the original is down, the peers afterwards reject
- * the original as outdated. So the operator must confirm a move.
+ * the original as outdated. The copy of a one-node cluster has no peers, but would repeat the work of all apps. So the
+ * operator must confirm a move.
  *
  * @throws HoldfastError FAILED_PRECONDITION without that confirmation, or if the node still answers at its old address.
  */

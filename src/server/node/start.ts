@@ -72,7 +72,8 @@ export interface NodeOptions {
   readonly join?: readonly string[] | undefined
   /**
    * Confirms that the node has moved here from another peer address, and no longer runs there. Without this, a start at
-   * a new address is rejected, because the directory could be a copy, which would lock the original out.
+   * a new address is rejected, because the directory could be a copy, which would lock the original out, or repeat the
+   * work of its apps.
    *
    * @defaultValue false
    */
@@ -326,7 +327,6 @@ async function startComponents(
     dataDir,
     incarnation,
     hasMoved: options.moved ?? false,
-    isKnownToOthers: peerIncarnations.hasKnownPeers,
     self: () => addresses,
     join: configured.join,
     dialer,
