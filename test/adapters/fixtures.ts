@@ -44,15 +44,9 @@ export function noise(bytes: number, seed: string | number = 0): string {
   return createHash('shake256', { outputLength: bytes }).update(String(seed)).digest('base64')
 }
 
-export async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const all: T[] = []
-  for await (const item of items) all.push(item)
-  return all
-}
-
 /** The size of all values under a prefix. */
 export async function storedBytes(db: Holdfast, prefix: Tuple): Promise<number> {
-  const entries = await toArray(db.scan<Uint8Array>({ prefix, raw: true }))
+  const entries = await Array.fromAsync(db.scan<Uint8Array>({ prefix, raw: true }))
   return entries.reduce((sum, { value }) => sum + value.length, 0)
 }
 

@@ -2,14 +2,14 @@ import { Keyv } from 'keyv'
 import { describe, expect, it } from 'vitest'
 import { KeyvHoldfast } from '../../src/adapters/keyv.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { noise, ODD_NAMES, simulated, toArray, whileLeadersCrash } from './fixtures.js'
+import { noise, ODD_NAMES, simulated, whileLeadersCrash } from './fixtures.js'
 
 const TWO_MB = noise(1_500_000)
 const LARGE = noise(300_000)
 
 const open = (db: Holdfast, namespace = 'app') =>
   new Keyv({ store: new KeyvHoldfast(db), namespace, throwOnErrors: true })
-const entriesOf = (keyv: Keyv) => toArray<unknown>(keyv.iterator!(undefined))
+const entriesOf = (keyv: Keyv) => Array.fromAsync<unknown>(keyv.iterator!(undefined))
 
 describe('KeyvHoldfast', () => {
   it(
@@ -60,7 +60,7 @@ describe('KeyvHoldfast', () => {
         { key: 'lasting', value: '3' },
       ])
       await clock.sleep(501)
-      expect(await toArray(store.iterator())).toEqual([['lasting', '3']])
+      expect(await Array.fromAsync(store.iterator())).toEqual([['lasting', '3']])
     }),
   )
 

@@ -2,7 +2,7 @@ import { Annotation, Command, DeltaChannel, interrupt, MemorySaver, START, State
 import type { BaseCheckpointSaver } from '@langchain/langgraph-checkpoint'
 import { expect, it } from 'vitest'
 import { HoldfastSaver } from '../../src/adapters/langgraph/index.js'
-import { noise, simulated, storedBytes, toArray } from './fixtures.js'
+import { noise, simulated, storedBytes } from './fixtures.js'
 
 const THREAD = { configurable: { thread_id: 'chat' } }
 const append = (log: string[], lines: string[]) => [...log, ...lines]
@@ -63,7 +63,7 @@ it.each(Object.keys(GRAPHS))(
       expect(result).toEqual(await model.invoke(input, THREAD))
     }
     await saver.prune('chat')
-    expect((await toArray(saver.list(THREAD))).length).toBeLessThan(6)
+    expect((await Array.fromAsync(saver.list(THREAD))).length).toBeLessThan(6)
   }),
 )
 

@@ -3,7 +3,7 @@ import { type CheckpointTuple, emptyCheckpoint, INTERRUPT } from '@langchain/lan
 import { describe, expect, it, vi } from 'vitest'
 import { newestFirst } from '../../src/adapters/langgraph/history.js'
 import { HoldfastSaver } from '../../src/adapters/langgraph/index.js'
-import { noise, ODD_NAMES, simulated, toArray } from './fixtures.js'
+import { noise, ODD_NAMES, simulated } from './fixtures.js'
 
 type Config = CheckpointTuple['config']
 
@@ -16,7 +16,8 @@ function put(saver: HoldfastSaver, parent: Config, id: string, { values = {}, ch
   return saver.put(parent, checkpoint, { source: 'loop', step: 0, parents: {}, ...metadata }, changed ? versions : {})
 }
 
-const idsOf = async (tuples: AsyncIterable<CheckpointTuple>) => (await toArray(tuples)).map((it) => it.checkpoint.id)
+const idsOf = async (tuples: AsyncIterable<CheckpointTuple>) =>
+  (await Array.fromAsync(tuples)).map((it) => it.checkpoint.id)
 
 describe('HoldfastSaver', () => {
   it(
@@ -105,7 +106,7 @@ describe('HoldfastSaver', () => {
     simulated(async ({ db }) => {
       const keys = [...'97531'].flatMap((id) => [...'abc'].map((thread) => ['keys', thread, '', id]))
       await db.batch(keys.map((key) => ({ put: key, value: 0 })))
-      expect(await toArray(newestFirst(db, ['keys'], () => true, 2))).toEqual(keys)
+      expect(await Array.fromAsync(newestFirst(db, ['keys'], () => true, 2))).toEqual(keys)
     }),
   )
 
@@ -137,7 +138,7 @@ describe('HoldfastSaver', () => {
         await saver.putWrites(config, [['log', 1]], `${id}`)
       }
       await saver.deleteThread(`${id}`)
-      expect(await toArray(saver.list({ configurable: { checkpoint_ns: `${id}` } }))).toMatchObject([
+      expect(await Array.fromAsync(saver.list({ configurable: { checkpoint_ns: `${id}` } }))).toMatchObject([
         { config: { configurable: { thread_id: `${id}:2` } }, pendingWrites: [[`${id}`, 'log', 1]] },
       ])
     }),

@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { createChat } from '../../docs/snippets/adapters/langgraph.js'
 import { HoldfastSaver } from '../../src/adapters/langgraph/index.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { noise, simulated, storedBytes, toArray, whileLeadersCrash } from './fixtures.js'
+import { noise, simulated, storedBytes, whileLeadersCrash } from './fixtures.js'
 
 const THREAD = { configurable: { thread_id: 'chat' } }
 const IMAGES = [1, 2, 3].map((seed) => `data:image/png;base64,${noise(300_000, seed)}`)
@@ -80,7 +80,7 @@ describe('a graph with HoldfastSaver', () => {
       const graph = twoSteps(db)
       const saver = new HoldfastSaver(db)
       await graph.invoke({ document: noise(5_000) }, THREAD)
-      const originals = await toArray(saver.list(THREAD))
+      const originals = await Array.fromAsync(saver.list(THREAD))
       expect(originals).toHaveLength(4)
       for (const { config, checkpoint } of originals) {
         const copy = await saver.get(await graph.updateState(config, null, '__copy__'))

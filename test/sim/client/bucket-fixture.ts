@@ -17,14 +17,8 @@ export const digest = (bytes: unknown) =>
     .update(bytes as Uint8Array)
     .digest('hex')
 
-export async function collect<T>(items: AsyncIterable<T> | undefined): Promise<T[]> {
-  const all: T[] = []
-  for await (const item of items!) all.push(item)
-  return all
-}
-
 /** The kinds of rows that the bucket `['b']` has, apart from the mark of a recent sweep. */
 export async function rowKinds(db: Holdfast): Promise<unknown[]> {
-  const rows = await collect(db.scan({ prefix: ['b'], keysOnly: true }))
+  const rows = await Array.fromAsync(db.scan({ prefix: ['b'], keysOnly: true }))
   return [...new Set(rows.map(({ key }) => (key as TupleElement[])[1]))].filter((kind) => kind !== 'sweeper')
 }

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream'
 import { describe, expect, it, vi } from 'vitest'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import type { BucketScanOptions, Holdfast, TupleElement } from '../../../src/client/index.js'
-import { bytesOf, collect, digest, MiB, rowKinds, simulated } from './bucket-fixture.js'
+import { bytesOf, digest, MiB, rowKinds, simulated } from './bucket-fixture.js'
 
 describe('a bucket', () => {
   it.each([0, 256 * 1024, 256 * 1024 + 1, 2 * MiB, 2 * MiB + 1])('streams %i bytes in and out', (size) =>
@@ -12,7 +12,7 @@ describe('a bucket', () => {
       const { version } = await bucket.putStream('k', [bytes.subarray(0, 1_000), bytes.subarray(1_000)])
       const stream = await bucket.getStream('k')
       expect({ ...stream }).toEqual({ key: 'k', size, version, codec: 'bytes' })
-      expect(digest(Buffer.concat(await collect(stream)))).toBe(digest(bytes))
+      expect(digest(Buffer.concat(await Array.fromAsync(stream!)))).toBe(digest(bytes))
     })(),
   )
 
@@ -59,7 +59,8 @@ describe('a bucket', () => {
     simulated(async ({ db, clock }) => {
       const bucket = db.bucket(['b'])
       await bucket.put('k', bytesOf(MiB), { ttl: '2s' })
-      const partVersions = async () => (await collect(db.scan({ prefix: ['b', 'parts'] }))).map((row) => row.version)
+      const partVersions = async () =>
+        (await Array.fromAsync(db.scan({ prefix: ['b', 'parts'] }))).map((row) => row.version)
       const before = await partVersions()
       expect(await bucket.expire('k', '1h')).toMatchObject({ updated: true })
       await clock.sleep(3_000)
@@ -79,7 +80,7 @@ describe('a bucket', () => {
       const stream = await bucket.getStream('k')
       await bucket.delete('k')
       expect(await bucket.sweep()).toEqual({ deleted: 1 })
-      expect(digest(Buffer.concat(await collect(stream)))).toBe(digest(bytesOf(MiB)))
+      expect(digest(Buffer.concat(await Array.fromAsync(stream!)))).toBe(digest(bytesOf(MiB)))
     }),
   )
 
@@ -89,7 +90,7 @@ describe('a bucket', () => {
   ])('reports a part that was %s', (_, damage) =>
     simulated(async ({ db }) => {
       await db.bucket(['b']).put('k', bytesOf(MiB))
-      const [part] = await collect(db.scan({ prefix: ['b', 'parts'], limit: 1 }))
+      const [part] = await Array.fromAsync(db.scan({ prefix: ['b', 'parts'], limit: 1 }))
       await damage(db, part!.key as TupleElement[])
       await expect(db.bucket(['b']).get('k')).rejects.toMatchObject({ code: 'DATA_LOSS' })
     })(),
@@ -205,7 +206,7 @@ describe.each([[['b']], [[['b']]]])('a scan of the bucket %j', (prefix) => {
     simulated(async ({ db }) => {
       const bucket = db.bucket(prefix)
       await Promise.all(keys.map((key) => bucket.put(key, { key, padding: key === 'ab' ? 'x'.repeat(300_000) : '' })))
-      const entries = await collect(bucket.scan<{ key: unknown }>(options))
+      const entries = await Array.fromAsync(bucket.scan<{ key: unknown }>(options))
       expect(entries.map(({ key, value }) => [key, value.key])).toEqual(expected.map((key) => [key, key]))
     })(),
   )
