@@ -14,7 +14,7 @@ import {
 import { genericLimiter } from '../../../../src/app/runtime/storage/inspect/limits.js'
 import { errorOf, type Fixture, scenario, suspend } from '../entities/fixtures.js'
 import { one } from './fixtures.js'
-import { all, inOrder, range } from './ordered-fixtures.js'
+import { inOrder, range } from './ordered-fixtures.js'
 
 const MESSAGES = range(0, 10)
 const KEYS = ['a', 'b']
@@ -306,7 +306,7 @@ it('the runs that an interrupted bulk delete leaves are retried in order', () =>
   return t.run(async () => {
     await t.startByCaller()
     await interrupt(t, 'failed', (runs) => runs.delete())
-    const left = (await all(t.list({ status: 'failed' }))).map(({ id }) => id)
+    const left = (await Array.fromAsync(t.list({ status: 'failed' }))).map(({ id }) => id)
     expect(left.length).toBeGreaterThan(1)
     t.service = 'up'
     await t.list({ status: 'failed' }).retry()
@@ -331,7 +331,7 @@ it('without an ordered limit, a retry with a limit takes the runs that the list 
   return t.run(async () => {
     await t.startByCaller()
     t.service = 'up'
-    const listed = await all(t.list({ status: 'failed', limit: 5 }))
+    const listed = await Array.fromAsync(t.list({ status: 'failed', limit: 5 }))
     await t.list({ status: 'failed', limit: 5 }).retry()
     await t.settle()
     expect(t.delivered.map(idOf).sort()).toEqual(listed.map(({ id }) => id).sort())

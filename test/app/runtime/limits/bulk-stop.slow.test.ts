@@ -4,7 +4,6 @@ import { type App, fn, limit, type RunList, type Workflow, workflow } from '../.
 import { pauseApp, resumeApp } from '../../../../src/platform/deploy/pause.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { errorOf, type Fixture, scenario, upTo } from '../entities/fixtures.js'
-import { all } from './ordered-fixtures.js'
 
 /** Stopping so many takes long enough for a freed permit to reach a waiter, and for that run to begin. */
 const WAITERS = 520
@@ -122,7 +121,7 @@ describe.each(['cancel', 'terminate'] as const)('a bulk %s', (verb) => {
   describe.each<Wait>(['one of several limits', 'a limit, and then a slot'])('of runs that wait for %s', (wait) => {
     it('starts none of the runs that its limit selects', () =>
       withBacklog(wait, async ({ app, began, countOpen }) => {
-        const selected = (await all(openRuns(app, WAITERS))).map(({ id }) => id)
+        const selected = (await Array.fromAsync(openRuns(app, WAITERS))).map(({ id }) => id)
         expect(await openRuns(app, WAITERS)[verb]()).toBe(WAITERS)
         expect(await countOpen()).toBe(URGENT)
         expect(began.filter((id) => selected.includes(id))).toEqual([])

@@ -38,12 +38,6 @@ export interface Start extends Partial<Item> {
 
 export const range = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at)
 
-export async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const found: T[] = []
-  for await (const item of items) found.push(item)
-  return found
-}
-
 /** An entity that starts runs under an ordered limit, on a simulated cluster with two hosts. */
 export class OrderedApp {
   /** The items whose step has succeeded or failed for good. */
@@ -155,8 +149,8 @@ export class OrderedApp {
   async #leftovers(): Promise<unknown[]> {
     return [
       ...(await limitsOf(this.cluster.db)).filter(({ holders, waiting }) => holders.length + waiting > 0),
-      ...(await all(this.app.listWaitingMessages(this.Sender))),
-      ...(await all(this.app.listRuns({ workflow: this.deliver, status: 'running' }))),
+      ...(await Array.fromAsync(this.app.listWaitingMessages(this.Sender))),
+      ...(await Array.fromAsync(this.app.listRuns({ workflow: this.deliver, status: 'running' }))),
     ]
   }
 }

@@ -7,7 +7,7 @@ import { pauseApp, resumeApp } from '../../../../src/platform/deploy/pause.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { sampleSeeds } from '../../../support/cases.js'
 import { errorOf, suspend } from '../entities/fixtures.js'
-import { all, type Item, inOrder, OrderedApp, range, type Start } from './ordered-fixtures.js'
+import { type Item, inOrder, OrderedApp, range, type Start } from './ordered-fixtures.js'
 
 const itemOf = (n: number, key = 'k'): Item => ({ n, key })
 const Source = entity(
@@ -185,7 +185,7 @@ describe('while run 0 holds the key, with run 2 in the front of the queue and ru
         special: { 12: { id: 'k11' } },
         async act(t) {
           await erase(t, 11)
-          const [letter] = await all(t.app.listDeadLetters(t.Sender))
+          const [letter] = await Array.fromAsync(t.app.listDeadLetters(t.Sender))
           await t.app.resendDeadLetter(letter!.id)
           await t.sleep(1_000)
         },
@@ -253,7 +253,7 @@ describe('while run 0 holds the key, with run 2 in the front of the queue and ru
       await t.runOf(0).signal('go')
       await t.expectOrder(except(12))
       const prefix = keys.shardRecord({ app: 'test', type: 'deliver', number: shardNumber('k12', 4) })
-      const rows = await all(t.cluster.db.scan({ prefix }))
+      const rows = await Array.fromAsync(t.cluster.db.scan({ prefix }))
       expect(rows.length).toBeGreaterThan(0)
       expect(rows.filter(({ key }) => JSON.stringify(key).includes('"k12"'))).toEqual([])
     }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { consumer, entity, fn, graph, schedule, task, workflow } from '../../../../src/app/index.js'
 import { errorOf } from '../entities/fixtures.js'
-import { all, OrderedApp } from '../limits/ordered-fixtures.js'
+import { OrderedApp } from '../limits/ordered-fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'
 
 const shards = 1
@@ -227,11 +227,14 @@ function sendersOf(messages: readonly Message[]) {
     if (to !== 'inbox' && name !== 'start' && id === undefined) await app.start(to, 1, { id: idOf(index, sender) })
     const error = await errorOf(ways[sender](scenario, index))
     await cluster.clock.sleep('1s')
-    const letters = [...(await all(app.listDeadLetters(Sender))), ...(await all(app.listDeadLetters(reader)))]
+    const letters = [
+      ...(await Array.fromAsync(app.listDeadLetters(Sender))),
+      ...(await Array.fromAsync(app.listDeadLetters(reader))),
+    ]
     for (const letter of letters) await app.discardDeadLetter(letter.id)
     if (letters.length > 0) return 'a dead letter'
     if (error !== 'no error') return error
-    expect(await all(app.listWaitingMessages(Sender))).toEqual([])
+    expect(await Array.fromAsync(app.listWaitingMessages(Sender))).toEqual([])
     if (name === 'start') expect((await app.getRun(to, idOf(index, sender)).describe()).status).not.toBe('stuck')
     return 'ok'
   }
@@ -313,6 +316,6 @@ it('an ordered queue does not go on without a start that is too large, because i
     expect(await errorOf(t.add(large, { n: 2 }))).toMatch(INPUT_TOO_LARGE)
     await t.add({ n: 1 }, { n: 2 })
     await t.expectOrder([0, 1, 2])
-    expect(await all(t.app.listDeadLetters(t.Sender))).toEqual([])
+    expect(await Array.fromAsync(t.app.listDeadLetters(t.Sender))).toEqual([])
   })
 })
