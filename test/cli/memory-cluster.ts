@@ -131,6 +131,10 @@ export class MemoryCluster implements Cluster {
     }
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
   async close(): Promise<void> {
     this.closed += 1
   }
