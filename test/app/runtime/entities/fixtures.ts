@@ -99,9 +99,9 @@ export async function suspend({ db }: SimulatedCluster, definition: Entity, id: 
   await db.batch(rows.map(({ key, value }) => ({ put: key, value: decode(value!) })))
 }
 
-/** Stores the format of the app `test`, and waits until its processes know it. */
-export async function setAppFormat({ db, clock }: SimulatedCluster, format: number): Promise<void> {
-  await db.batch([{ put: keys.format('test'), value: format }, registryChange('test')], { codec: 'msgpack' })
+/** Stores the format of an app, and waits until its processes know it. */
+export async function setAppFormat({ db, clock }: SimulatedCluster, format: number, app = 'test'): Promise<void> {
+  await db.batch([{ put: keys.format(app), value: format }, registryChange(app)], { codec: 'msgpack' })
   await clock.sleep('5s')
 }
 
