@@ -1,5 +1,5 @@
 import { invalidArgument } from './arguments.js'
-import { durationMs } from './duration.js'
+import { type Duration, durationMs } from './duration.js'
 
 /** When a durable wait ends: `ms` after its start, but not before the time `notBefore`. */
 export interface Deadline {
@@ -24,6 +24,13 @@ export function parseDeadline(name: string, value: unknown): Deadline {
     return { ms: 0 }
   }
   return { ms: durationMs(name, typeof value === 'number' ? Math.max(0, value) : value, { takesDate: true }) }
+}
+
+/** Returns the time that a valid argument of `parseDeadline` names, even if that is before `nowMs`. */
+export function namedTimeOf(value: Duration | Date, nowMs: number): number {
+  if (typeof value === 'object') return Number(value)
+  if (typeof value === 'number') return nowMs + Math.ceil(value)
+  return value.startsWith('-') ? nowMs - durationMs('delay', value.slice(1)) : nowMs + durationMs('delay', value)
 }
 
 export function dueTimeOf({ ms = 0, notBefore = 0 }: Partial<Deadline>, startedAt: number): number {

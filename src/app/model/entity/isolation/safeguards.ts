@@ -18,13 +18,22 @@ export interface Safeguards {
   readOnlyAccess(): ReadOnlyAccess | null
   /** Throws if a value that the code hands over contains an object that another entity has used too. */
   expectUnshared(what: string, value: unknown, scope?: SharingScope): void
-  /** Checks the data of an emitted event. Each call of the returned function gives a value that is safe to keep. */
-  acceptEvent(data: unknown, limits: AppLimits, scope: SharingScope): () => unknown
+  /** Checks the data of an emitted event. */
+  acceptEvent(data: unknown, limits: AppLimits, scope: SharingScope): AcceptedEvent
   /** Runs a reducer, and calls `onNaN` if it stores NaN. Returns the encoded delta, or null if there is none to store. */
   reduce(state: object, cost: ReducerCost, reducer: (state: object) => void, onNaN?: () => void): Uint8Array | null
   /** Whether `reduce` reports every change as a delta. If not, a load runs the reducers again. */
   readonly recordsDeltas: boolean
 }
+
+interface AcceptedEvent {
+  /** Each call returns a value that is safe to keep. */
+  readonly copy: () => unknown
+  /** The encoded size of the data, or 0 if it was not encoded. */
+  readonly bytes: number
+}
+
+const NO_DATA: AcceptedEvent = { copy: () => undefined, bytes: 0 }
 
 /** A deploy can change a user's reducers, so the log records what they did. */
 const ISOLATED: Safeguards = {
@@ -32,10 +41,10 @@ const ISOLATED: Safeguards = {
   readOnlyAccess: () => new ReadOnlyAccess(),
   expectUnshared,
   acceptEvent(data, limits, scope) {
-    if (data === undefined) return () => undefined
+    if (data === undefined) return NO_DATA
     const bytes = encodeChecked('an event', data, limits)
     expectUnshared('an event', data, scope)
-    return () => decode(bytes)
+    return { copy: () => decode(bytes), bytes: bytes.length }
   },
   reduce,
   recordsDeltas: true,
@@ -46,7 +55,7 @@ const DIRECT: Safeguards = {
   run: (code) => code(),
   readOnlyAccess: () => null,
   expectUnshared() {},
-  acceptEvent: (data) => () => data,
+  acceptEvent: (data) => ({ copy: () => data, bytes: 0 }),
   reduce(state, _cost, reducer) {
     reducer(state)
     return null
