@@ -46,7 +46,8 @@ describe('a change of the state', () => {
       withFields({ address: { zip: 0, city: '' } }, migratedWith({})),
       /address.city/,
     ],
-    ['one that leaves a field undefined', withFields({ tip: 0 }, migratedWith({ tip: undefined })), /^no error$/],
+    ['one that leaves a field undefined', withFields({ tip: 0 }, migratedWith({ tip: undefined })), /tip is undefined/],
+    ['one that sets a field to null', withFields({ tip: 0 }, migratedWith({ tip: null })), /^no error$/],
   ] as const)('is judged by a host: %s', (_, After, outcome) =>
     scenario({ modules: [Before] }, async ({ app, hosts: [host] }) => {
       await app.entity(Before, 'a').change()

@@ -6,6 +6,7 @@
  * passed to the reducers again.
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
+import { hasRulesOf09 } from '../app-format.js'
 import { runReducer } from '../context.js'
 import { type EntityDefinition, handlerOf } from '../definition.js'
 import { applyDelta } from '../delta/format.js'
@@ -17,6 +18,7 @@ import type { LogTail } from '../log/log-tail.js'
 import { decode, encode, encodeStrictly, expectSynchronous } from '../values/values.js'
 import { EntityState } from './entity-state.js'
 import { applyBackfills } from './fields.js'
+import { expectNoLostValue } from './lost-values.js'
 
 export interface LoadedState {
   readonly state: EntityState
@@ -63,6 +65,10 @@ export function loadState(
   // can be rolled back. `slice` copies the bytes out of the encoder's larger buffer.
   const unmigrated = version < schemaVersion ? { schemaVersion: version, encoded: encode(value).slice() } : null
   value = migrate(definition, value, version)
+  if (unmigrated !== null && hasRulesOf09(definition)) {
+    const stored = () => decode(unmigrated.encoded)
+    expectNoLostValue(value, 'state', { stored, initial: initialStateOf(definition, id) })
+  }
 
   // `backfilled` counts the backfills that the stored state has had. It describes the state as it was loaded, and so
   // does not include the ones that are applied here.

@@ -1,4 +1,5 @@
 import { type ConsumerDefinition, sourceEntity } from '../../../model/consumer/consumer.js'
+import { withAppFormat } from '../../../model/entity/app-format.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
 import type { Snapshot } from '../../../model/entity/rows.js'
 import { expectLoadable } from '../../../model/entity/state/loadable.js'
@@ -42,5 +43,6 @@ function loadState(shard: Shard, { id, revision, state }: EncodedCommit, timeMs:
   const snapshot = decode<Snapshot>(state)
   const tail = { snapshot, commits: [], revision, timeMs, snapshotBytes: state.length, commitBytes: 0 }
   expectLoadable(source, entity, tail, router.directory.entityTypes.get(source.type))
-  return new EntityMachine(source, entity, tail, ports.limits).state
+  const hosted = withAppFormat(source, () => router.directory.format)
+  return new EntityMachine(hosted, entity, tail, ports.limits).state
 }
