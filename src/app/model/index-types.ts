@@ -19,7 +19,8 @@ export interface IndexStatus {
   /** False if the latest release does not declare the index, which is then kept only for a rollback. @diagnostic */
   readonly isCurrent: boolean
   /**
-   * Whether the entries are being brought up to date with the migrations of a new release. Reads work meanwhile.
+   * Whether the entries are being brought up to date with the migrations of a new release. After a change of
+   * `version` that has a migration, `state` is `building` meanwhile. Otherwise reads work.
    *
    * @diagnostic
    */

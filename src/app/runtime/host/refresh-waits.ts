@@ -1,7 +1,8 @@
-import { isRefreshing } from '../../model/entity/indexes/progress.js'
+import { awaitsMigration, isRefreshing } from '../../model/entity/indexes/progress.js'
 import { indexingCodeOf } from '../owner/indexes/shard-indexes.js'
 import type { HostServices } from '../owner/services.js'
 import type { LocalHost } from '../routing/router.js'
+import { IndexNotReadyError } from '../storage/indexes/read.js'
 import { describeRefresh } from '../storage/indexes/status.js'
 import { readShardRecords } from '../storage/inspect/lists.js'
 
@@ -11,9 +12,9 @@ const POLL_INTERVAL_MS = 100
 /**
  * Holds back a new host's first reads of a type's indexes, whose entries may be from before one of its migrations.
  *
- * Meanwhile the shards refresh them: they load each entity, and make an index unreadable if an entry has changed. The
- * wait is bounded, because most migrations change no entry, and must not take a large type's lists down (decision
- * 0110).
+ * Meanwhile the shards refresh them: they load each entity, and make an index unreadable if an entry has changed. After
+ * a new migration, reads fail until the refresh has ended. The refresh that any later release or restart causes only
+ * delays them, because the migrations are nearly always the same (decision 0110).
  */
 export class RefreshWaits {
   readonly #host: HostServices & LocalHost
@@ -23,6 +24,7 @@ export class RefreshWaits {
     this.#host = host
   }
 
+  /** @throws IndexNotReadyError */
   wait(type: string): Promise<void> {
     const known = this.#waitsByType.get(type)
     if (known !== undefined) return known
@@ -36,20 +38,32 @@ export class RefreshWaits {
   async #poll(type: string): Promise<void> {
     const { clock, logger } = this.#host.ports
     const untilMs = clock.monotonicMs() + WAIT_MS_MAX
-    while (await this.#isRefreshing(type)) {
-      if (clock.monotonicMs() >= untilMs) return logger.log('warn', describeRefresh(`each index of ${type}`))
+    for (;;) {
+      const refresh = await this.#readRefresh(type)
+      if (refresh === 'none') return
+      if (clock.monotonicMs() >= untilMs) {
+        if (refresh === 'migration') throw notMigratedError(type)
+        return logger.log('warn', describeRefresh(`each index of ${type}`))
+      }
       await new Promise<void>((resolve) => clock.setTimer(POLL_INTERVAL_MS, resolve))
     }
   }
 
-  async #isRefreshing(type: string): Promise<boolean> {
+  async #readRefresh(type: string): Promise<'none' | 'release' | 'migration'> {
     const { definitions, ports, router } = this.#host
     const { app, indexes } = router.directory
     const catalog = indexes.get(type)
-    if (catalog === undefined) return false
+    if (catalog === undefined) return 'none'
     const definition = definitions.get(type)!
     const code = indexingCodeOf(this.#host, definition)
     const records = await readShardRecords(ports.db, { app, type, shards: definition.shards })
-    return records.some((record) => record?.indexes !== undefined && isRefreshing(record.indexes, catalog, code))
+    const shards = records.flatMap((record) => record?.indexes ?? [])
+    if (shards.some((progress) => awaitsMigration(progress, definition))) return 'migration'
+    return shards.some((progress) => isRefreshing(progress, catalog, code)) ? 'release' : 'none'
   }
+}
+
+function notMigratedError(type: string): IndexNotReadyError {
+  const problem = `the index of ${type} is not ready: its entries are being compared with the migrated states`
+  return new IndexNotReadyError(`${problem}. Retry later, or await the index's ready()`)
 }

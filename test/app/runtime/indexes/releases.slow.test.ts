@@ -4,6 +4,7 @@ import { keys } from '../../../../src/app/model/entity/rows.js'
 import { readTypeProblems } from '../../../../src/app/runtime/diagnostics/problems.js'
 import { readIndexStatuses } from '../../../../src/app/runtime/storage/indexes/status.js'
 import { readEntityTypes, shardsOf } from '../../../../src/app/runtime/storage/inspect/lists.js'
+import { setAppFormat } from '../entities/fixtures.js'
 import {
   APP,
   Auction,
@@ -242,11 +243,12 @@ describe('across releases', () => {
       await deploy(site, repriced(1))
     }))
 
-  it('a long refresh does not keep an index from being read', () =>
+  it('a long refresh does not keep an index from being read, if the new version has no migration', () =>
     withSite(Auction, async ({ app, cluster }) => {
       await app.index(Auction, 'byPrice').ready()
       await openAuctions(app, 1_000)
-      const next = await cluster.host({ name: APP, entities: [repriced(1)], limits: { indexBuildPageEntities: 1 } })
+      const entities = [auction({ version: 2 })]
+      const next = await cluster.host({ name: APP, entities, limits: { indexBuildPageEntities: 1 } })
       expect(await next.index(Auction, 'byPrice').count()).toBe(1_000)
       expect(await next.index(Auction, 'byPrice').status()).toMatchObject({ isRefreshing: true })
     }))
@@ -256,27 +258,55 @@ describe('across releases', () => {
     const Before = auction({ shards: 1 })
     const After = auction({ shards: 1, ...REPRICE_A9 })
 
-    async function startNext({ app, host, cluster }: Site) {
-      await app.index(Before, 'byPrice').ready()
-      await openAuctions(app, 500)
+    async function replaceHost({ cluster }: Site, host: Site['host'], release: typeof Before) {
       await host.close()
-      const next = await cluster.host({ name: APP, entities: [After], limits: { indexBuildPageEntities: 1 } })
-      const countRepriced = () => next.index(Before, 'byPrice').count({ start: [9_000] })
-      expect(await countRepriced()).toBe(0)
-      return { next, countRepriced }
+      const next = await cluster.host({ name: APP, entities: [release], limits: { indexBuildPageEntities: 1 } })
+      const index = next.index(Before, 'byPrice')
+      return { next, index, countRepriced: () => index.count({ start: [9_000] }).catch(({ code }) => code) }
     }
 
-    it('the host warns that it serves the earlier values', () =>
+    async function startNext(site: Site) {
+      await site.app.index(Before, 'byPrice').ready()
+      await openAuctions(site.app, 500)
+      return replaceHost(site, site.host, After)
+    }
+
+    it('no read has its earlier value, and the index says that it is not ready', () =>
       withSite(Before, async (site) => {
-        const { next } = await startNext(site)
-        expect(next.logs).toContainEqual(expect.stringMatching(/^warn: each index of auction .* earlier values/))
+        const { index, countRepriced } = await startNext(site)
+        await site.cluster.clock.sleep('1s')
+        expect(await index.status()).toMatchObject({ state: 'building', isRefreshing: true })
+        expect(await countRepriced()).toBeOneOf([1, 'FAILED_PRECONDITION'])
+        await index.ready()
+        expect(await countRepriced()).toBe(1)
       }))
 
-    it('no read has its earlier value once a caller has used it', () =>
+    it('no read has its earlier value after another host has taken over the refresh', () =>
       withSite(Before, async (site) => {
+        const { next } = await startNext(site)
+        await site.cluster.clock.sleep('1s')
+        const { countRepriced } = await replaceHost(site, next, After)
+        expect(await countRepriced()).toBeOneOf([1, 'FAILED_PRECONDITION'])
+      }))
+
+    it('no read has its migrated value after a rollback, while a restart leaves the index readable', () =>
+      withSite(Before, async (site) => {
+        const migrated = await startNext(site)
+        await site.cluster.clock.sleep('1s')
+        await migrated.index.ready()
+        const restarted = await replaceHost(site, migrated.next, After)
+        expect(await restarted.countRepriced()).toBe(1)
+        expect(await restarted.index.status()).toMatchObject({ state: 'ready', isRefreshing: true })
+        const { countRepriced } = await replaceHost(site, restarted.next, Before)
+        expect(await countRepriced()).toBeOneOf([0, 'FAILED_PRECONDITION'])
+      }))
+
+    it('the host only warns until the upgrade is finalized', () =>
+      withSite(Before, async (site) => {
+        await setAppFormat(site.cluster, 9, APP)
         const { next, countRepriced } = await startNext(site)
-        await next.entity(Before, 'a9').query('price')
-        expect(await countRepriced().catch(({ code }) => code)).toBeOneOf([1, 'FAILED_PRECONDITION'])
+        expect(await countRepriced()).toBe(0)
+        expect(next.logs).toContainEqual(expect.stringMatching(/^warn: each index of auction .* earlier values/))
       }))
   })
 

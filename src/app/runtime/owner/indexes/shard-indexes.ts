@@ -17,6 +17,7 @@ import {
 import { findUnknownField, type IndexSpec, signatureOf } from '../../../model/entity/indexes/definition.js'
 import { type Entries, type EntriesOrError, excessOf, NO_ENTRIES } from '../../../model/entity/indexes/entries.js'
 import {
+  awaitsMigration,
   type Blocker,
   type Build,
   type IndexingCode,
@@ -133,7 +134,12 @@ export class ShardIndexes {
     expectIndexFormat(definition.type, catalog)
     this.#catalog = catalog
     this.#computable = computableIndexes(definition, catalog)
-    this.save(withCatalog(withCode(this.progress, indexingCodeOf(host, definition)), catalog))
+    const progress = withCode(
+      this.progress,
+      indexingCodeOf(host, definition),
+      awaitsMigration(this.progress, definition),
+    )
+    this.save(withCatalog(progress, catalog))
     this.#rankIndexes()
     // No later batch writes entries of the indexes that have left the catalog. Once the queued batches are committed,
     // the record says so, and the entries may be purged.

@@ -10,7 +10,7 @@ import {
   isInUse,
   type RegisteredIndex,
 } from '../../../model/entity/indexes/catalog.js'
-import { type IndexProgress, isRefreshing } from '../../../model/entity/indexes/progress.js'
+import { type IndexProgress, isMigrating, isRefreshing } from '../../../model/entity/indexes/progress.js'
 import { indexKeys } from '../../../model/entity/indexes/rows.js'
 import type { IndexStatus } from '../../../model/index-types.js'
 import { readShardRecords, type StoredEntityType } from '../inspect/lists.js'
@@ -57,7 +57,7 @@ function statusOf(
   const { name, id, on, include } = index
   const builds = shards.flatMap((shard) => shard?.builds.filter((build) => build.id === id) ?? [])
   const blockedBy = builds.flatMap((build) => build.blockedBy ?? []).slice(0, BLOCKERS_MAX)
-  const readyShards = shards.filter((shard) => shard?.ready.includes(id)).length
+  const readyShards = shards.filter((shard) => shard?.ready.includes(id) && !isMigrating(shard)).length
   const unfinished = blockedBy.length > 0 ? 'blocked' : 'building'
   return {
     name,
@@ -77,5 +77,5 @@ function statusOf(
 /** Returns the warning for an index that is read during a refresh. */
 export function describeRefresh(index: string): string {
   const problem = `${index} is still being compared with the migrated states, and has the earlier values meanwhile`
-  return `${problem}; if this release changes an indexed field of some entities, rebuild it in the console`
+  return `${problem}; if this release changes what a migration does to an indexed field, rebuild it in the console`
 }
