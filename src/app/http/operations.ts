@@ -25,16 +25,22 @@ export interface OperationContext {
   readonly access: Access
 }
 
+interface CommandRequest extends Pick<AnyHandleOptions, 'idempotencyKey' | 'keyIssuedAt'> {
+  readonly id: string
+  readonly name: string
+  readonly args: unknown[]
+}
+
 /** Validates a command's arguments, and returns a function that authorizes and makes the call. */
 export function prepareCommand(
   { app, access }: OperationContext,
   definition: EntityDefinition,
-  { id, name, args, idempotencyKey }: { id: string; name: string; args: unknown[]; idempotencyKey: string | undefined },
+  { id, name, args, idempotencyKey, keyIssuedAt }: CommandRequest,
 ): () => Promise<unknown> {
   // The host gets the original arguments and validates them itself. Doing it here too spares it a commit for bad input.
   const parsed = validateClientArguments(access, { name, schemas: definition.commandSchemas.get(name) }, args)
   const call = () => {
-    const options = { idempotencyKey, checkedArgs: parsed.checkedHash?.() }
+    const options = { idempotencyKey, keyIssuedAt, checkedArgs: parsed.checkedHash?.() }
     return callerHandle({ app, access }, definition.type, id, options)[name]!(...args)
   }
   return () => access.change({ operation: 'command', id, name, isOfEntity: true, ...parsed }, call)

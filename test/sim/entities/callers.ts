@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type Outcome, RejectedError, rejectionOutcome } from '../../../src/app/model/entity/calls/outcome.js'
 import type { EntityAddress } from '../../../src/app/runtime/base/messages.js'
+import type { AnyHandleOptions } from '../../../src/app/runtime/caller/handle.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import type { Operation } from '../../../src/testing/simulator/workload/operation.js'
@@ -162,7 +163,13 @@ export class Callers {
 
   #call(app: SimHost, call: Call): void {
     const { name, token, args, idempotencyKey } = call
-    const result = this.#handle(app, call).withOptions({ idempotencyKey })[name]!(token, ...args)
+    // A key with a time is passed as a gateway passes it. A user's own key would get a record, whatever it ends with.
+    const [key, time] = idempotencyKey?.split('@') ?? []
+    const options: AnyHandleOptions = {
+      idempotencyKey: key,
+      keyIssuedAt: time === undefined ? undefined : Number(time),
+    }
+    const result = this.#handle(app, call).withOptions(options)[name]!(token, ...args)
     this.#calls.push({ call, observed: this.#observe(app, result) })
   }
 

@@ -77,7 +77,7 @@ async function serveCommand(request: SocketRequest, definition: EntityDefinition
   const { id, name } = targetOf(request)
   const { text, issuedAt } = changeKeyOf(request)
   const args = argumentsOf(request)
-  const call = prepareCommand(request, definition, { id, name, args, idempotencyKey: `${text}@${issuedAt}` })
+  const call = prepareCommand(request, definition, { id, name, args, idempotencyKey: text, keyIssuedAt: issuedAt })
   // If the client has sent a watch before this command, the command must see its caller as present.
   if (definition.presence !== undefined) await request.session.presence.whenDelivered({ type: definition.type, id })
   try {

@@ -6,6 +6,7 @@ import {
   invalidArgument,
 } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
+import { FORMAT_OF_0_9 } from '../../../common/base/library.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import type { EntityWatchOptions, HandleOptions } from '../../model/app-types.js'
 import type { LogFields } from '../../model/entity/calls/log-fields.js'
@@ -20,6 +21,7 @@ import { type AnyWatchOptions, type WatchContext, watchEvents, watchView } from 
 
 export interface HandleContext extends WatchContext {
   readonly limits: AppLimits
+  readonly directory: { readonly format: number }
   nowMs(): number
   /** Returns an id that is unique across all processes. */
   newCallId(): string
@@ -45,13 +47,21 @@ export interface HandleSettings extends Pick<EncodedArguments, 'checkedArgs'> {
 
 /** Only `appForStep` sets `stepKeys`, `awaitedBy` and `logFields`, and only the HTTP service sets the others. */
 export type AnyHandleOptions = HandleOptions &
-  Pick<HandleSettings, 'visitor' | 'gatewayUser' | 'checkedArgs' | 'stepKeys' | 'awaitedBy' | 'logFields'>
+  Pick<HandleSettings, 'visitor' | 'gatewayUser' | 'checkedArgs' | 'stepKeys' | 'awaitedBy' | 'logFields'> & {
+    /** The time of the first attempt with `idempotencyKey`, which the socket protocol provides. */
+    readonly keyIssuedAt?: number | undefined
+  }
 
 export interface IdempotencyKey {
   readonly text: string
-  /** Undefined unless the key ends with the time of the first attempt. */
+  /** The digits that the key ends with, if any. They are the time of the first attempt, unless `isFromUser`. */
   readonly issuedAt?: number
+  /** Set if a user has chosen those digits, which may then mean anything. */
+  readonly isFromUser?: boolean
 }
+
+/** What `App.idempotencyKey` returns: the process's random name, the number of its call, and the time. */
+const GENERATED_KEY = /^[0-9a-v]{16}[1-9]\d{0,14}@\d{13}$/
 
 /**
  * Implements `EntityHandle`. A proxy in the prototype chain treats every unknown property as a command, so callers do not
@@ -92,6 +102,7 @@ export class UntypedEntityHandle {
       timeout: 'a duration or undefined',
       consistency: 'a string or undefined',
       idempotencyKey: 'a string or undefined',
+      keyIssuedAt: 'a whole number or undefined',
       stepKeys: 'an object or undefined',
       awaitedBy: 'an object or undefined',
       logFields: 'an object or undefined',
@@ -106,7 +117,9 @@ export class UntypedEntityHandle {
     }
     const isStale = consistency === undefined ? before.isStale : consistency === 'stale'
     const key =
-      idempotencyKey === undefined ? before.key : parseIdempotencyKey(withStepTime(idempotencyKey, before.stepKeys))
+      idempotencyKey === undefined
+        ? before.key
+        : parseIdempotencyKey(idempotencyKey, options.keyIssuedAt ?? stepTimeOf(idempotencyKey, before.stepKeys))
     return new UntypedEntityHandle(this.#context, this.#target, {
       caller: before.caller,
       timeoutMs: callTimeoutMs(timeout),
@@ -163,22 +176,20 @@ export class UntypedEntityHandle {
       const { caller, timeoutMs, key, visitor, gatewayUser, stepKeys, awaitedBy, logFields, checkedArgs } =
         this.#settings
       const nowMs = context.nowMs()
+      const needsRecord = key?.isFromUser === true && context.directory.format >= FORMAT_OF_0_9
+      const issuedAt = needsRecord ? Math.min(key.issuedAt!, nowMs) : (key?.issuedAt ?? nowMs)
       // The host would defer a call from the future, and so block all later calls from this app to the entity.
-      if (key?.issuedAt !== undefined && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
-        throw invalidArgument(
-          'the time of the idempotency key',
-          key.issuedAt,
-          `at most the current cluster time, ${nowMs}`,
-        )
-      }
+      if (issuedAt > nowMs + context.limits.callTimeAheadMsMax)
+        throw invalidArgument('the time of the idempotency key', issuedAt, `at most the current cluster time, ${nowMs}`)
       // The id includes the caller, so that one caller cannot obtain another's outcome by reusing its key.
       const id = key === null ? context.newCallId() : callIdOf(key, `${caller ?? ''}/${name}`)
       const call = {
         id,
-        issuedAt: key?.issuedAt ?? nowMs,
+        issuedAt,
         name,
         caller,
         args: this.#encode(values),
+        ...(needsRecord && { needsRecord }),
         ...(checkedArgs && { checkedArgs }),
         ...(visitor && { visitor }),
         ...(stepKeys && { isFromStep: true }),
@@ -215,20 +226,22 @@ export function callTimeoutMs(timeout: unknown): number {
 }
 
 /**
- * Appends the step's time to a key that contains one of the step's keys. A step can be retried for longer than an
+ * Returns the step's time for a key that contains one of the step's keys. A step can be retried for longer than an
  * entity remembers keys, and the time lets the entity refuse such a retry instead of running the command again.
  */
-function withStepTime(text: string, keys: StepKeys | undefined): string {
-  if (keys === undefined) return text
+function stepTimeOf(text: string, keys: StepKeys | undefined): number | undefined {
+  if (keys === undefined) return undefined
   const { own, compensates = own, issuedAt } = keys
-  return text.includes(own) || text.includes(compensates) ? `${text}@${issuedAt}` : text
+  return text.includes(own) || text.includes(compensates) ? issuedAt : undefined
 }
 
-/** A key can end with the time of its first attempt, as in `order-7@1700000000000`. */
-function parseIdempotencyKey(text: string): IdempotencyKey {
-  if (text === '') throw invalidArgument('the idempotency key', text, 'a string that identifies the call')
-  const issuedAt = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
-  return issuedAt === undefined ? { text } : { text, issuedAt: Number(issuedAt) }
+/** If the time of the first attempt is known, it is appended to the key, as in `order-7@1700000000000`. */
+function parseIdempotencyKey(given: string, knownTime: number | undefined): IdempotencyKey {
+  if (given === '') throw invalidArgument('the idempotency key', given, 'a string that identifies the call')
+  const text = knownTime === undefined ? given : `${given}@${knownTime}`
+  const digits = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
+  if (digits === undefined) return { text }
+  return { text, issuedAt: Number(digits), isFromUser: knownTime === undefined && !GENERATED_KEY.test(text) }
 }
 
 /**

@@ -148,10 +148,11 @@ describe('history', () => {
   it('is searched to a limited depth for an idempotency key', () =>
     scenario({ limits: { keySearchCommitsMax: 10 } }, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
+      const [first, second] = [app.idempotencyKey(), app.idempotencyKey()]
       await Promise.all(upTo(10).map((n) => list.add(n)))
       await cluster.clock.sleep(5_000)
-      expect(await list.withOptions({ idempotencyKey: 'x@0' }).add(11)).toBe(11)
-      expect(await errorOf(list.withOptions({ idempotencyKey: 'y@0' }).add(12))).toMatch(/^OUTCOME_UNKNOWN/)
+      expect(await list.withOptions({ idempotencyKey: first }).add(11)).toBe(11)
+      expect(await errorOf(list.withOptions({ idempotencyKey: second }).add(12))).toMatch(/^OUTCOME_UNKNOWN/)
     }))
 
   it('provides every revision until it is trimmed, and then fails instead of skipping or repeating', () =>

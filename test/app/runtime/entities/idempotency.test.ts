@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
-import { errorOf, List, listEntity, scenario, upTo } from './fixtures.js'
+import { errorOf, List, listEntity, scenario, setAppFormat, upTo } from './fixtures.js'
 
 const once = { idempotencyKey: `order № ${'1'.repeat(5_000)}` }
 
@@ -17,10 +17,28 @@ describe('an idempotency key without a time', () => {
       expect(await list.withOptions(once).as('bob').add('x')).toBe(22)
     }))
 
-  it('runs a call once even if it has the form that is reserved for generated keys', () =>
-    scenario({}, async ({ app, hosts }) => {
+  it.each(['web-7@1799000000', 'order@0', 'order@1600000000000', 'order@999999999999999'])(
+    'may look like one that has a time, as %s does',
+    (idempotencyKey) =>
+      scenario({ limits: { keySearchCommitsMax: 5 } }, async ({ app, cluster, hosts }) => {
+        const list = app.entity(List, 'a')
+        const once = list.withOptions({ idempotencyKey })
+        await Promise.all(upTo(20).map((n) => list.add(n)))
+        await cluster.clock.sleep(10_000)
+        expect(await Promise.all([once.add('x'), once.add('x')])).toEqual([21, 21])
+        await Promise.all(upTo(20).map((n) => list.add(n)))
+        await hosts[0]!.restart()
+        expect(await once.add('x')).toBe(21)
+        expect(await errorOf(once.add('y'))).toMatch(/^INVALID_ARGUMENT: .* other arguments/)
+      }),
+  )
+
+  it('runs a call once if it looks like one that has a time, and the upgrade is finalized between two attempts', () =>
+    scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a').withOptions({ idempotencyKey: 'order@42' })
+      await setAppFormat(cluster, 9)
       expect(await list.add('x')).toBe(1)
+      await setAppFormat(cluster, 10)
       await hosts[0]!.restart()
       expect(await list.add('x')).toBe(1)
     }))

@@ -3,7 +3,7 @@ import { consumer, type EntityModel, entity } from '../../../../src/app/index.js
 import type { RestoreRules } from '../../../../src/app/model/entity/lifecycle/restore.js'
 import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
 import { readEarlierTail } from '../../../../src/app/runtime/storage/earlier-tail.js'
-import { errorOf, type Fixture, listEntity, scenario, take } from './fixtures.js'
+import { errorOf, type Fixture, listEntity, scenario, setAppFormat, take, upTo } from './fixtures.js'
 
 const List = listEntity({ shards: 1, retention: '1m' })
 
@@ -257,3 +257,60 @@ it.each([
     expect(await errorOf(tailOf(fixture, revision))).toMatch(message)
   }),
 )
+
+describe.each<[string, (fixture: Fixture, name: string) => string]>([
+  ['a key of its own', (_, name) => name],
+  ['a key that ends with digits', (_, name) => `${name}@7`],
+  ['a generated key', ({ app }) => app.idempotencyKey()],
+])('a call with %s', (_, keyOf) => {
+  const UNDONE = /^OUTCOME_UNKNOWN: .*restored/
+
+  /** Makes a call, and returns a function that sends it again. */
+  async function add(fixture: Fixture, item: string) {
+    const list = listOf(fixture).withOptions({ idempotencyKey: keyOf(fixture, item) })
+    await list.add(item)
+    return () => list.add(item)
+  }
+
+  const saveNow = async (fixture: Fixture) => save(fixture, (await listOf(fixture).stateAt()).revision)
+
+  it.each(['exists', 'was deleted'])('is refused once a restore has undone it, if the entity %s', (how) =>
+    withList(async (fixture, list) => {
+      const kept = await add(fixture, 'kept')
+      const restore = await saveNow(fixture)
+      const undone = await add(fixture, 'undone')
+      if (how === 'was deleted') await fixture.app.deleteEntity(List, 'a')
+      await restore({ overwrite: true })
+      const later = await add(fixture, 'later')
+      expect(await errorOf(undone())).toMatch(UNDONE)
+      await fixture.hosts[0]!.restart()
+      expect(await errorOf(undone())).toMatch(UNDONE)
+      expect({ kept: await kept(), later: await later() }).toEqual({ kept: 3, later: 4 })
+      expect(await list.query('items')).toEqual(['tea', 'jam', 'kept', 'later'])
+    }),
+  )
+
+  it('stays refused after many further restores', () =>
+    withList(async (fixture) => {
+      const rounds = []
+      for (const round of upTo(20)) {
+        const kept = await add(fixture, `kept${round}`)
+        const restore = await saveNow(fixture)
+        rounds.push({ kept, undone: await add(fixture, `undone${round}`) })
+        await restore({ overwrite: true })
+      }
+      for (const { undone } of rounds) expect(await errorOf(undone())).toMatch(UNDONE)
+      expect(await rounds.at(-2)!.kept()).toBe(2 + 19)
+    }))
+
+  it('is refused from the end of the upgrade on, even if it was undone before', () =>
+    withList(async (fixture) => {
+      await setAppFormat(fixture.cluster, 9)
+      const restore = await saveNow(fixture)
+      const undone = await add(fixture, 'undone')
+      await restore({ overwrite: true })
+      expect(await undone()).toBe(3)
+      await setAppFormat(fixture.cluster, 10)
+      expect(await errorOf(undone())).toMatch(UNDONE)
+    }))
+})

@@ -5,6 +5,7 @@ import type { EntityMachine, Transition } from '../machine.js'
 import { addMessage } from '../messages/message.js'
 import type { Timer, TimerChange } from '../pending/timers.js'
 import type { PendingMessage, RestoreSource, Snapshot } from '../rows.js'
+import { withRestore } from './undone.js'
 
 /** Strips the state and the events from a tail, so that an entity that cannot be loaded can still be repaired. */
 export function withoutState(tail: LogTail): LogTail {
@@ -52,7 +53,7 @@ export function restoreState(machine: EntityMachine, earlier: EarlierState, nowM
   if (changes.size > 0) commit.timers = [...changes.values()]
   machine.setState(state)
   machine.incarnations.restore(incarnation)
-  machine.lastRestore = { revision: machine.nextRevision, source }
+  machine.lastRestore = withRestore(machine.lastRestore, { revision: machine.nextRevision, source })
   return machine.finishHandlerTransition(draft)
 }
 

@@ -50,8 +50,8 @@ export function parseArguments(
   name: string,
   schemas: readonly Schema[] | undefined,
   { args, checkedArgs }: EncodedArguments,
+  sent: unknown[] = decodeArguments(args),
 ): unknown[] {
-  const sent = decodeArguments(args)
   const values = validateArguments(name, schemas, sent)
   if (checkedArgs === undefined || checkedArgs === checkedHashOf(values.slice(0, sent.length))) return values
   throw new SchemaMismatchError(`the arguments of ${name}`)

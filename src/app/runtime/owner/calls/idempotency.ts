@@ -8,14 +8,16 @@
 import { createHash } from 'node:crypto'
 import type { Holdfast } from '../../../../client/types.js'
 import { assert } from '../../../../common/base/assert.js'
+import { hasRulesOf09 } from '../../../model/entity/app-format.js'
 import type { Outcome } from '../../../model/entity/calls/outcome.js'
-import type { Commit } from '../../../model/entity/log/commit.js'
-import type { Call, EntityMachine } from '../../../model/entity/machine.js'
-import { type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
-import { decodeArguments, encode } from '../../../model/entity/values/values.js'
+import { mayBeUndone } from '../../../model/entity/lifecycle/undone.js'
+import type { Call, EntityMachine, Transition } from '../../../model/entity/machine.js'
+import { type EntityKey, entityName, keys, NO_VALUE, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+import { decode, decodeArguments, encode } from '../../../model/entity/values/values.js'
 import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../../base/messages.js'
 import type { ShardDriver } from '../driver.js'
 import { withHashedId } from '../erasure/tombstones.js'
+import type { LogPosition } from './recent-calls.js'
 
 /** 96 bits in base64. */
 const HASH_LENGTH = 16
@@ -27,11 +29,23 @@ export interface EarlierCall {
   /** An encoded `Outcome`. */
   readonly outcome: Uint8Array
   readonly argsHash?: string | undefined
+  /** The commit of the call. Receipts lack it, and so do the records that 0.8.0 or an erasure has written. */
+  readonly commit?: LogPosition
 }
 
 /** Whether the call gets an idempotency record. Its key has no time at which a search of the log could stop. */
-export function hasRecord({ id }: Pick<Call, 'id'>): boolean {
-  return id.startsWith(RECORDED_CALL_PREFIX)
+export function hasRecord({ id, needsRecord }: Pick<Call, 'id' | 'needsRecord'>): boolean {
+  return needsRecord === true || !mayBeOnlyInLog({ id })
+}
+
+/** Whether an attempt of the call may have run without writing a record. See `Call.needsRecord`. */
+export function mayBeOnlyInLog({ id }: Pick<Call, 'id'>): boolean {
+  return !id.startsWith(RECORDED_CALL_PREFIX)
+}
+
+/** A record outlasts an erasure, so its key must not show the caller or the idempotency key. */
+function recordIdOf(id: string): string {
+  return mayBeOnlyInLog({ id }) ? RECORDED_CALL_PREFIX + createHash('sha256').update(id).digest('base64url') : id
 }
 
 export function recordKey({ shard, id }: EntityKey, callId: string): RowKey {
@@ -41,13 +55,14 @@ export function recordKey({ shard, id }: EntityKey, callId: string): RowKey {
 /** Returns the idempotency record of a commit's call, and the entry that tells the log cleaner when to delete it. */
 export function recordRows(
   { key: entity, limits }: EntityMachine,
-  { cause, timeMs }: Commit,
+  { revision, commit: { cause, timeMs } }: Transition,
   outcome: Uint8Array,
 ): RowWrite[] {
   assert(cause.kind === 'call', 'only a call has an idempotency record')
-  const { id, argsHash } = cause.call
+  const id = recordIdOf(cause.call.id)
+  const record: EarlierCall = { outcome, argsHash: cause.call.argsHash, commit: { revision, timeMs } }
   return [
-    { key: recordKey(entity, id), value: encode({ outcome, argsHash } satisfies EarlierCall) },
+    { key: recordKey(entity, id), value: encode(record) },
     { key: keys.index(entity.shard, 'retention', timeMs + limits.idempotencyRecordMs, entity.id, id), value: NO_VALUE },
   ]
 }
@@ -65,7 +80,7 @@ export function erasedRecordRows(entity: EntityKey, callId: string, indexMs: num
 
 /** Reads both places of a record at one instant, because an erasure may be moving it. */
 export async function readRecord(db: Holdfast, entity: EntityKey, callId: string): Promise<EarlierCall | undefined> {
-  const places = [entity, withHashedId(entity)].map((each) => recordKey(each, callId))
+  const places = [entity, withHashedId(entity)].map((each) => recordKey(each, recordIdOf(callId)))
   const [record, erased] = await db.getMany<EarlierCall>(places)
   return record ?? erased
 }
@@ -82,6 +97,23 @@ export function repeatedOutcome(call: Call, { outcome, argsHash }: EarlierCall, 
   const problem = `the idempotency key was already used for a call of ${call.name} with other arguments`
   const message = `${problem}; use a new key for a new call, and the same arguments for a retry`
   return encode({ failed: 'INVALID_ARGUMENT', message } satisfies Outcome)
+}
+
+/**
+ * Returns an error for the retry of a call whose effect a restore has taken back, and otherwise null. Its first outcome
+ * would claim that effect. Running it again would repeat its messages, which a restore does not take back.
+ *
+ * Without an idempotency key, a retry belongs to a call that was still open during the restore, and so came before it.
+ */
+export function undoneOutcome(machine: EntityMachine, call: Call, earlier: EarlierCall): Uint8Array | null {
+  const { lastRestore, definition, key } = machine
+  if (lastRestore === undefined || !call.id.startsWith(IDEMPOTENT_CALL_PREFIX) || !hasRulesOf09(definition)) return null
+  const outcome = decode<Outcome>(earlier.outcome)
+  const hadNoEffect = 'rejected' in outcome || 'failed' in outcome
+  if (hadNoEffect || !mayBeUndone(lastRestore, earlier.commit)) return null
+  const problem = `the call has already run, but ${entityName(key)} has been restored to a state that may lack its effect`
+  const message = `${problem}; check the entity's state, and use a new key to make the call again`
+  return encode({ failed: 'OUTCOME_UNKNOWN', message } satisfies Outcome)
 }
 
 /** Ignores the order of properties, which the JSON libraries of some languages do not keep between attempts. */

@@ -15,7 +15,7 @@ import { decode, encode } from '../../../model/entity/values/values.js'
 import { rowsNewestFirst } from '../../base/log.js'
 import { IDEMPOTENT_CALL_PREFIX } from '../../base/messages.js'
 import type { AppPorts } from '../../base/ports.js'
-import { type EarlierCall, hasRecord, readRecord } from './idempotency.js'
+import { type EarlierCall, hasRecord, mayBeOnlyInLog, readRecord } from './idempotency.js'
 
 /** The number of idempotency records that one search reads concurrently. */
 const RECORD_READS_MAX = 64
@@ -78,7 +78,7 @@ export async function searchEarlierCalls(
     await Promise.all(recordIds.slice(at, at + RECORD_READS_MAX).map(readOne))
   }
 
-  const loggedCalls = calls.filter((call) => !hasRecord(call))
+  const loggedCalls = calls.filter((call) => mayBeOnlyInLog(call) && !found.has(call.id))
   const afterRevision = lookups.reduce((min, lookup) => Math.min(min, searchedRevisionOf(lookup)), log.upToRevision)
   const scanned =
     loggedCalls.length === 0 ? null : await scanLog(ports, log, { calls: loggedCalls, afterRevision, found })
@@ -133,7 +133,7 @@ async function scanLog(
     scan = { ...scan, fromRevision: isFirst ? 1 : revision, afterMs: timeMs }
     if (call !== undefined && wanted.has(call.id)) {
       wanted.delete(call.id)
-      found.set(call.id, { outcome: encode(outcome), argsHash: call.argsHash })
+      found.set(call.id, { outcome: encode(outcome), argsHash: call.argsHash, commit: { revision, timeMs } })
     }
     if (wanted.size === 0 || timeMs < issuedAtMin || revision <= afterRevision + 1) break
     const commitsRead = upToRevision - revision + 1

@@ -1,0 +1,30 @@
+/**
+ * Refuses `add(100, { idempotencyKey })`. The command would ignore that argument, so a retry of the call would run it
+ * again. The compiler refuses it too, but plain JavaScript and handles without a definition are not checked.
+ */
+import { ValidationError } from '../../../../common/base/schema.js'
+import type { EntityDefinition } from '../definition.js'
+import { isRecord } from '../values/equality.js'
+
+const HANDLE_OPTIONS: readonly string[] = ['idempotencyKey', 'timeout', 'consistency']
+
+/**
+ * A command declares the arguments that have a schema, or else the parameters that its function's `length` counts.
+ *
+ * @throws ValidationError if an argument beyond those looks like the options of a handle, with an idempotency key.
+ */
+export function expectNoMisplacedKey(definition: EntityDefinition, name: string, args: readonly unknown[]): void {
+  // The function's first parameter is the context.
+  const declared = definition.commandSchemas.get(name)?.length ?? definition.commands.get(name)!.length - 1
+  const at = args.findLastIndex(isOptionsWithKey)
+  if (at === -1 || at < declared) return
+  const problem = `argument ${at + 1} is an idempotency key, for which ${name} declares no parameter`
+  const advice = `write withOptions({ idempotencyKey }).${name}(…), or declare the argument in schemas`
+  throw new ValidationError(`the call of ${name}`, [{ path: [], message: `${problem}; ${advice}` }])
+}
+
+/** An object with other fields is data, which a rest parameter or one with a default may well take. */
+function isOptionsWithKey(value: unknown): boolean {
+  if (!isRecord(value) || !Object.hasOwn(value, 'idempotencyKey')) return false
+  return Object.keys(value).every((name) => HANDLE_OPTIONS.includes(name))
+}
