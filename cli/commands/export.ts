@@ -3,6 +3,7 @@ import { TABLE_KEY_TAG } from '../../src/client/data/table-keys.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { appKeys } from '../../src/common/base/app-keys.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { RANGE_BY_RANGE } from '../../src/common/base/range-by-range.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { kindOf } from '../data/row-kinds.js'
@@ -99,7 +100,7 @@ async function writeRows(db: Holdfast, options: ExportOptions, sink: Sink): Prom
 /** A table's descriptor sorts after its rows, but an import needs it first. */
 async function* rowsToExport(db: Holdfast, { keyType, includeInternal }: ExportOptions): AsyncGenerator<StoredRow> {
   let table: string | null = null
-  for await (const entry of db.scan<Uint8Array>({ includeInternal, keyType, raw: true })) {
+  for await (const entry of db.scan<Uint8Array>({ includeInternal, keyType, raw: true, ...RANGE_BY_RANGE })) {
     const found = kindOf(entry)
     if ('table' in found && found.table !== table) {
       table = found.table

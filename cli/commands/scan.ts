@@ -37,8 +37,8 @@ export function scanCommand(context: Context): Command {
 Without bounds, the scan lists all string keys and then all tuple keys. With --prefix, --start or
 --end it lists only keys of the same type as the bound.
 
-Each range is read at one point in time, but different ranges are read at different times. To copy
-data exactly, use "holdfast export".`,
+All rows are from one moment, unless --consistency is follower or stale. To copy data exactly, use
+"holdfast export".`,
     examples: [
       'holdfast scan',
       'holdfast scan --prefix user/',

@@ -1,4 +1,5 @@
 import type { Holdfast } from '../../src/client/index.js'
+import { RANGE_BY_RANGE } from '../../src/common/base/range-by-range.js'
 import { KeySample } from '../data/sampling.js'
 
 const META_RANGES = 1
@@ -17,7 +18,13 @@ export async function splitByData(db: Holdfast, ranges: number): Promise<number 
   const sample = new KeySample()
   let keys = 0
   for (const keyType of ['raw', 'tuple'] as const) {
-    for await (const { key } of db.scan({ includeInternal: true, keyType, keysOnly: true, limit: KEYS_READ_MAX })) {
+    for await (const { key } of db.scan({
+      includeInternal: true,
+      keyType,
+      keysOnly: true,
+      limit: KEYS_READ_MAX,
+      ...RANGE_BY_RANGE,
+    })) {
       sample.add(key)
       keys += 1
     }

@@ -6,11 +6,12 @@ import type { BatchOperation, Holdfast } from '../../src/client/index.js'
  * - lost updates: a commit validates nothing.
  * - write skew: a commit validates only the keys that it writes, as under snapshot isolation.
  * - read skew: each read sees the latest state.
+ * - torn reads: the same, but only outside transactions and snapshots.
  * - stale gets: a plain get misses the last commit, which is serializable, but not strictly.
  * - one range: the ranges were never split.
  */
 export type TransactionBug =
-  'none' | 'torn commits' | 'lost updates' | 'write skew' | 'read skew' | 'stale gets' | 'one range'
+  'none' | 'torn commits' | 'lost updates' | 'write skew' | 'read skew' | 'torn reads' | 'stale gets' | 'one range'
 
 /** A deleted key has the value undefined. */
 type State = ReadonlyMap<string, unknown>
@@ -36,6 +37,18 @@ export class BuggyTransactions {
 
   async get(key: string): Promise<unknown> {
     return (this.#bug === 'stale gets' ? this.#previous : this.#state).get(key)
+  }
+
+  getMany(keys: string[]): Promise<unknown[]> {
+    return this.#reader(new Map(), 'torn reads').getMany(keys)
+  }
+
+  scan(): AsyncIterable<object> {
+    return this.#reader(new Map(), 'torn reads').scan()
+  }
+
+  async scanPage(): Promise<{ entries: object[] }> {
+    return { entries: await Array.fromAsync(this.scan()) }
   }
 
   async batch(operations: readonly BatchOperation[]): Promise<void> {
@@ -64,11 +77,12 @@ export class BuggyTransactions {
     return result
   }
 
-  #reader(reads: Map<string, unknown>): object {
+  /** With the bug `skewedBy`, each read sees the latest state. */
+  #reader(reads: Map<string, unknown>, skewedBy: TransactionBug = 'read skew') {
     const start = this.#state
     const get = async (key: string): Promise<unknown> => {
       await sleep(READ_MS)
-      reads.set(key, (this.#bug === 'read skew' ? this.#state : start).get(key))
+      reads.set(key, (this.#bug === skewedBy ? this.#state : start).get(key))
       return reads.get(key)
     }
     return {

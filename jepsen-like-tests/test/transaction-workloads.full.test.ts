@@ -26,6 +26,7 @@ describe.concurrent('a workload of transactions', () => {
     ['bank', 'torn commits', /saw a total/],
     ['bank', 'lost updates', /saw a total/],
     ['bank', 'read skew', /saw a total/],
+    ['bank', 'torn reads', /a plain \w+ saw a total/],
     ['bank', 'one range', /no transaction committed across ranges/],
     ['list-append', 'torn commits', /lost write/],
     ['list-append', 'lost updates', /lost write|never existed/],

@@ -1,4 +1,4 @@
-import type { Holdfast, Reader } from '../../src/client/index.js'
+import type { CallOptions, Entry, Holdfast, Reader } from '../../src/client/index.js'
 import { pick, shuffled } from '../runner/random.js'
 import { ClientLoops } from './client-loops.js'
 import { THINK_MS, TransactionClient } from './transaction-client.js'
@@ -26,6 +26,7 @@ class RunningBank implements RunningWorkload {
     this.#loops = new ClientLoops(context)
     this.#loops.start(WRITERS, ({ db }) => this.#transfer(db), THINK_MS)
     this.#loops.start(1, ({ db }) => this.#audit(db), THINK_MS)
+    this.#loops.start(1, ({ db }) => this.#auditInOneCall(db), THINK_MS)
   }
 
   stop(): Promise<void> {
@@ -80,6 +81,16 @@ class RunningBank implements RunningWorkload {
     })
   }
 
+  #auditInOneCall(db: Holdfast): Promise<void> {
+    const [method, readBalances] = pick(this.#random, Object.entries(PLAIN_READS))
+    return this.#client.call(`audit by ${method}`, async (options, begin) => {
+      const { reads } = begin()
+      const balances = await readBalances(db, options)
+      Object.assign(reads, balances)
+      this.#checkTotal(`a plain ${method}`, balances)
+    })
+  }
+
   #checkTotal(reader: string, balances: Record<string, number>): void {
     const total = Object.values(balances).reduce((sum, balance) => sum + balance, 0)
     if (total === TOTAL || this.#violations.length >= VIOLATIONS_MAX) return
@@ -88,21 +99,35 @@ class RunningBank implements RunningWorkload {
   }
 }
 
-async function scanBalances(reader: Reader): Promise<Record<string, number>> {
-  const balances: Record<string, number> = {}
-  for await (const { key, value } of reader.scan<number>(SPAN)) balances[String(key)] = value
-  return balances
+type Balances = Record<string, number>
+
+/** The calls that see one moment without a transaction or snapshot. */
+const PLAIN_READS: Record<string, (db: Holdfast, options: CallOptions) => Promise<Balances>> = {
+  getMany: async (db, options) => byAccount(await db.getMany<number>(ACCOUNTS, options)),
+  scan: async (db, options) => byKey(await Array.fromAsync(db.scan<number>({ ...SPAN, ...options }))),
+  scanPage: async (db, options) => byKey((await db.scanPage<number>({ ...SPAN, ...options })).entries),
 }
 
-async function getBalances(reader: Reader): Promise<Record<string, number>> {
-  const balances = await reader.getMany<number>(ACCOUNTS)
+async function scanBalances(reader: Reader): Promise<Balances> {
+  return byKey(await Array.fromAsync(reader.scan<number>(SPAN)))
+}
+
+async function getBalances(reader: Reader): Promise<Balances> {
+  return byAccount(await reader.getMany<number>(ACCOUNTS))
+}
+
+function byKey(entries: readonly Entry<number>[]): Balances {
+  return Object.fromEntries(entries.map(({ key, value }) => [String(key), value]))
+}
+
+function byAccount(balances: readonly (number | undefined)[]): Balances {
   return Object.fromEntries(ACCOUNTS.map((account, index) => [account, balances[index] ?? 0]))
 }
 
 /** Jepsen's bank workload: money moves between accounts in different ranges, and the total must never change. */
 export const bank: Workload = {
   name: NAME,
-  about: 'transfers between accounts in different ranges: every transaction and snapshot sees the same total',
+  about: 'transfers between accounts in different ranges: every read, transaction and snapshot sees the same total',
   commitsAcrossRanges: true,
   splitAt: [`${NAME}/3`, `${NAME}/6`],
   splitKey: (random) => `${pick(random, ACCOUNTS)}/${Math.floor(random() * 1_000)}`,

@@ -18,7 +18,7 @@ import type { Bucket } from './buckets/types.js'
 import { changeBatches } from './changes/watch.js'
 import type { ClientCore, CoreCallOptions, CoreWriteResult } from './core.js'
 import { conditionsOf, decodeConditionError } from './data/conditions.js'
-import { weakReadOf } from './data/consistency.js'
+import { needsOneMoment, weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
 import { expectNoTableKey } from './data/table-keys.js'
@@ -36,6 +36,8 @@ import type { FinishedRecovery } from './recovery/recovery.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { countRows } from './scans/count.js'
 import { deleteRange } from './scans/delete-range.js'
+import { getAtOneMoment } from './scans/get-many.js'
+import { countAtOneMoment, scanAtOneMoment } from './scans/one-moment.js'
 import { type FetchRows, rowScanOf, scanEntries, scanEntryPage, scanRows } from './scans/scan.js'
 import { type SpanOptions, storedSpan } from './scans/spans.js'
 import type { EntryPage } from './scans/types.js'
@@ -241,7 +243,11 @@ export class HoldfastClient implements Holdfast {
 
   async getMany<T = unknown>(keys: readonly KeyInput[], options: ReadOptions = {}): Promise<(T | undefined)[]> {
     expectArgument('keys', keys, 'an array')
-    const rows = await this.#core.get(keys.map(encodeKey), readCall('db.getMany', options))
+    const stored = keys.map(encodeKey)
+    const call = readCall('db.getMany', options)
+    const rows = await (needsOneMoment(options)
+      ? getAtOneMoment(this.#core, stored, call)
+      : this.#core.get(stored, call))
     return rows.map((row) => valueOfRow(row, options) as T | undefined)
   }
 
@@ -272,7 +278,8 @@ export class HoldfastClient implements Holdfast {
     expectOutsideTransaction('db.count')
     checkOptions('count', options)
     const call = { timeout: options.timeout, signal: options.signal, weak: weakReadOf(options) }
-    return countRows(this.#core, rowScanOf(options), call)
+    const count = needsOneMoment(options) ? countAtOneMoment : countRows
+    return count(this.#core, rowScanOf(options), call)
   }
 
   scan<T = unknown>(options: ScanOptions = {}, ...extra: unknown[]): AsyncIterable<Entry<T>> {
@@ -288,7 +295,8 @@ export class HoldfastClient implements Holdfast {
     expectOutsideTransaction('db.scan')
     checkOptions('scan', options)
     const call = { timeout: options.timeout, signal: options.signal, weak: weakReadOf(options) }
-    return (scan) => scanRows(this.#core, scan, call)
+    const fetchRows = needsOneMoment(options) ? scanAtOneMoment : scanRows
+    return (scan) => fetchRows(this.#core, scan, call)
   }
 
   async deleteRange(options: SpanOptions & CallOptions, ...extra: unknown[]): Promise<{ deleted: number }> {

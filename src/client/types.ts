@@ -465,9 +465,8 @@ export interface Holdfast {
     options?: Options,
   ): Promise<Entry<T> | undefined>
   /**
-   * Returns the values of `keys` in the same order, with undefined for missing keys. The result is not a snapshot: each
-   * range is read at its own point in time during the call. A range is also read in several parts if it has more than
-   * 1,000 of the keys, or more values than fit into one message.
+   * Returns the values of `keys` in the same order, with undefined for missing keys. All are from one moment, so the
+   * result shows whole transactions.
    *
    * @throws HoldfastError `TOO_LARGE` for more than 100,000 keys.
    * @example
@@ -524,7 +523,7 @@ export interface Holdfast {
   ): Promise<{ updated: boolean; version: number }>
   /**
    * Returns the number of keys that `scan` would return for a span. The nodes count them and send no keys, but must still
-   * read them all. Ranges are counted at different times; use a snapshot to count at one.
+   * read them all. All are counted at one moment.
    *
    * @example
    * ```ts
@@ -538,8 +537,8 @@ export interface Holdfast {
    * Iterates over a span of keys in order, fetching pages as needed. Without bounds it covers all keys: strings and
    * bytes first, then tuples.
    *
-   * All entries of one range are read at the same version, even if the range splits meanwhile. Different ranges are read
-   * at different times, all after the scan began.
+   * All entries are from one moment, shortly after the loop began, so they show whole transactions and none of the loop's
+   * own writes. Without a `limit`, every range of the span must be available before the first entry is returned.
    *
    * @throws HoldfastError `COMPACTED` if that version is no longer retained: the scan ran for more than a day, paused for
    * more than an hour, or a node's disk is full.
@@ -555,7 +554,7 @@ export interface Holdfast {
    * Returns one page of a scan, and a cursor for the next. The cursor can be handed to a browser: it works in any
    * client, holds no resources, and cannot reach keys outside the bounds that you pass with it.
    *
-   * Each page shows the latest data. A key that exists the whole time appears on exactly one page.
+   * Each page shows the latest data, at one moment of its own. A key that exists the whole time appears on exactly one page.
    *
    * @throws HoldfastError `INVALID_ARGUMENT` if the cursor is malformed, outside the bounds, or for the other direction.
    * @example

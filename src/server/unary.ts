@@ -3,7 +3,7 @@ import { explainEncodings } from '../client/data/value-conditions.js'
 import { RawConditionError } from '../client/errors.js'
 import { GrpcConnector } from '../client/grpc/connector.js'
 import { newSessionId } from '../client/real-ports.js'
-import { isEmptyRange, readAheadOf } from '../client/scans/read-ahead.js'
+import { getAtOneMoment } from '../client/scans/get-many.js'
 import type { Principal } from '../common/access/principal.js'
 import { assertNever } from '../common/base/assert.js'
 import { HoldfastError } from '../common/base/errors.js'
@@ -17,10 +17,11 @@ import type * as proto from '../common/protocol/generated/holdfast.js'
 import type { Row } from '../common/protocol/rows.js'
 import type { NodeStatus } from '../common/protocol/status.js'
 import { toProtoStatus } from '../common/protocol/status.js'
-import { fromProtoWeakRead } from '../common/protocol/weak-read.js'
+import { fromProtoWeakRead, isForAnyReplica } from '../common/protocol/weak-read.js'
 import type { Write } from '../common/protocol/writes.js'
 import { checkDecodable } from './api/unary/decodable.js'
 import { audited, type CallContext, type UnaryHandler } from './api/unary/handlers.js'
+import { readScanPage } from './api/unary/scan-page.js'
 import { divideLargeBatches } from './api/unary/watch-batches.js'
 import { realClock, realRandom } from './node/real-ports.js'
 
@@ -57,7 +58,10 @@ export class UnaryService implements UnaryHandler {
   async getMany(request: proto.GetManyRequest, call: CallContext): Promise<proto.GetManyResponse> {
     const keys = request.keys.map((key) => toStoredKey(request.keyType, key))
     call.principal.requireKeys('read', keys)
-    const rows = await this.client.get(keys, { ...call, weak: fromProtoWeakRead(request.weak) })
+    const read = { ...call, weak: fromProtoWeakRead(request.weak) }
+    const rows = await (isForAnyReplica(read.weak)
+      ? this.client.get(keys, read)
+      : getAtOneMoment(this.client, keys, read))
     return { results: rows.map((row) => ({ entry: row === null ? null : toEntry(row) })) }
   }
 
@@ -122,12 +126,7 @@ export class UnaryService implements UnaryHandler {
     const end = request.end === null ? keyspace.end : toStoredKey(keyType, request.end)
     if (start >= end!) return { entries: [], next: null, count: countOnly ? 0 : null }
     call.principal.requireSpan({ start, end })
-    const pages = readAheadOf(this.client, { ...call, weak })
-    const query = { start, end, reverse, limit, keysOnly, countOnly, at: null }
-    let page = await pages.read(query)
-    // Otherwise the caller would need a request for each empty range.
-    while (page.resume !== null && isEmptyRange(page))
-      page = await pages.read(reverse ? { ...query, end: page.resume } : { ...query, start: page.resume })
+    const page = await readScanPage(this.client, { start, end, reverse, limit, keysOnly, countOnly }, { ...call, weak })
     const next = page.resume === null ? null : userBytes(page.resume)
     return countOnly ? { entries: [], next, count: page.count } : { entries: page.rows.map(toEntry), next, count: null }
   }

@@ -1,5 +1,7 @@
 /** Deletes the parts that no head refers to, and decides when a client does that in the background. */
+
 import { HoldfastError } from '../../common/base/errors.js'
+import { RANGE_BY_RANGE } from '../../common/base/range-by-range.js'
 import type { ClientCore } from '../core.js'
 import { ConditionFailedError } from '../data/conditions.js'
 import type { Entry } from '../data/entries.js'
@@ -33,7 +35,7 @@ export async function sweep(context: BucketContext, call: CallOptions, isDryRun 
   }
   let cursor: string | null = null
   do {
-    const query: object = { ...layout.uploads(), ...call, limit: PAGE_UPLOADS, cursor }
+    const query: object = { ...layout.uploads(), ...call, ...RANGE_BY_RANGE, limit: PAGE_UPLOADS, cursor }
     const page = await db.scanPage<BucketKey>(query)
     await Promise.all(page.entries.map(examine))
     cursor = page.cursor
@@ -82,7 +84,7 @@ export function requestSweep(context: BucketContext): void {
 /** Sweeps unless another client has recently begun to. Returns whether this client must come back. */
 async function takeTurn(context: BucketContext): Promise<boolean> {
   const { db, core, layout, settings } = context
-  const { entries } = await db.scanPage({ ...layout.uploads(), limit: 1, keysOnly: true })
+  const { entries } = await db.scanPage({ ...layout.uploads(), ...RANGE_BY_RANGE, limit: 1, keysOnly: true })
   if (entries.length === 0) return false
   try {
     await db.put(layout.sweeper(), true, { ifAbsent: true, ttl: settings.sweepIntervalMs, codec: 'msgpack' })

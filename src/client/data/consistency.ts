@@ -1,5 +1,6 @@
 import { invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
+import { IS_RANGE_BY_RANGE } from '../../common/base/range-by-range.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
 
 /** The consistency level of a read. See {@link ReadOptions.consistency}. */
@@ -17,6 +18,9 @@ export interface ConsistencyOptions {
    * - `'follower'`: any replica answers. The read sees everything that this client wrote or read before, but may miss
    *   recent writes of other clients.
    * - `'stale'`: any replica answers, with data at most `maxStaleness` old. The read may miss this client's own writes.
+   *
+   * At the first two levels, a call sees whole transactions, at one moment. At the other two, each range is read at its
+   * own time, so a call may see a part of a transaction.
    *
    * @defaultValue `'linearizable'`
    */
@@ -39,4 +43,9 @@ export function weakReadOf({ consistency = 'linearizable', maxStaleness }: Consi
     throw invalidArgument('maxStaleness', maxStaleness, `undefined, as consistency is '${consistency}', not 'stale'`)
   }
   return consistency === 'linearizable' ? undefined : { kind: consistency }
+}
+
+/** Whether a read must show all its ranges at one moment. Follower and stale reads ask for less. */
+export function needsOneMoment(options: ConsistencyOptions): boolean {
+  return options.consistency !== 'follower' && options.consistency !== 'stale' && !(IS_RANGE_BY_RANGE in options)
 }

@@ -38,6 +38,8 @@ function rotatedVoters(call: Call, route: CachedRoute, links: LinkPool): NodeLin
  * load and keeps the client's keys in that node's cache. Retries go to the other replicas round-robin.
  */
 export function pickReplica(call: Call, route: CachedRoute, links: LinkPool, nowMs: number): NodeLink | null {
+  const weak = 'weak' in call.body ? call.body.weak : undefined
+  if (weak?.kind === 'follower' && weak.prefersLeader) return pickLink(call, route, links, nowMs)
   const { range, replicas } = route.descriptor
   const usable: NodeLink[] = []
   for (let offset = 0; offset < replicas.length; offset++) {

@@ -1,7 +1,8 @@
 import type { Span } from '../../common/base/descriptor.js'
-import type { Version } from '../../common/base/ids.js'
+import { NO_VERSION, type Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
-import { compareEnds, difference, intersection } from '../../common/base/span.js'
+import { compareEnds, difference, intersection, mergeSpans } from '../../common/base/span.js'
+import { maxVersion } from '../../common/base/version.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import type { Page, PageRequest } from './pages.js'
 
@@ -57,4 +58,34 @@ export async function probeRanges(
   }
   while (pending.length > 0) await mapRanges(source, pending.splice(0), probe)
   return probed.sort((a, b) => compareEnds(a.start, b.start))
+}
+
+/**
+ * Makes a read at a version wait until its range has reached that version, so that later writes get higher ones. Only
+ * follower reads do so. It does not wait for this client's open writes, because it cannot see them.
+ */
+export function advancing(call: CoreCallOptions): CoreCallOptions {
+  return { ...call, weak: { kind: 'follower', prefersLeader: true }, orderedAfter: 0 }
+}
+
+/** Returns the highest version at which the ranges were read, once all of them have reached it. */
+export async function advanceToHighest(
+  source: RangeSource,
+  ranges: readonly ProbedRange[],
+  call: CoreCallOptions,
+): Promise<Version> {
+  const at = ranges.map(({ version }) => version).reduce(maxVersion, NO_VERSION)
+  const spans = mergeSpans(ranges.filter(({ version }) => version < at))
+  await probeRanges(source, { spans, at }, advancing(call))
+  return at
+}
+
+/** Protects a version from garbage collection in every range of the spans. One that fails does not keep others from it. */
+export async function renewPins(
+  source: RangeSource,
+  { spans, at }: { readonly spans: readonly Span[]; readonly at: Version },
+  call: CoreCallOptions,
+): Promise<void> {
+  const ranges = spans.flatMap((span) => source.divide(span))
+  await mapRanges(source, ranges, (span) => probeRanges(source, { spans: [span], at }, call).catch(() => {}))
 }

@@ -4,7 +4,7 @@ import type { Row } from '../../common/protocol/rows.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { type Entry, entryOf, entryWithoutValue } from '../data/entries.js'
 import { encodeScanCursor, spanAfterCursor } from './cursor.js'
-import type { SpanScanRequest } from './span-scanner.js'
+import type { SpanScanner, SpanScanRequest } from './span-scanner.js'
 import { hiddenSpan, storedSpan } from './spans.js'
 import type { EntryPage, ScanQuery } from './types.js'
 
@@ -24,7 +24,13 @@ export type FetchRows = (scan: RowScan) => AsyncIterable<readonly Row[]>
  */
 export async function* scanEntries<T>(query: ScanQuery, open: () => FetchRows): AsyncGenerator<Entry<T>, void> {
   const fetchRows = open()
-  for await (const rows of fetchRows(rowScanOf(query))) for (const row of rows) yield decode<T>(row, query)
+  const progress = { entries: 0 }
+  for await (const rows of fetchRows({ ...rowScanOf(query), progress })) {
+    for (const row of rows) {
+      progress.entries++
+      yield decode<T>(row, query)
+    }
+  }
 }
 
 /** Implements `scanPage`. It fetches one row more than the limit, to find out whether another page follows. */
@@ -32,16 +38,20 @@ export async function scanEntryPage<T>(query: ScanQuery, fetchRows: FetchRows): 
   const scan = rowScanOf({ limit: PAGE_LIMIT_DEFAULT, ...query })
   const { limit, reverse } = scan
   const rows: Row[] = []
-  for await (const page of fetchRows({ ...scan, limit: limit + 1 })) rows.push(...page)
+  for await (const page of fetchRows({ ...scan, limit: limit + 1 })) for (const row of page) rows.push(row)
   return {
     entries: rows.slice(0, limit).map((row) => decode<T>(row, query)),
     cursor: rows.length > limit ? encodeScanCursor(rows[limit - 1]!.key, reverse) : null,
   }
 }
 
-/** Fetches the rows of a scan from the cluster. */
-export async function* scanRows(core: ClientCore, scan: RowScan, call: CoreCallOptions): ReturnType<FetchRows> {
-  const scanner = core.scanner(scan, call)
+/** Fetches the rows of a scan from the cluster: at `scan.at`, or else each range at its own version. */
+export async function* scanRows(
+  core: ClientCore,
+  scan: RowScan,
+  call: CoreCallOptions,
+  scanner: SpanScanner = core.scanner(scan, call),
+): ReturnType<FetchRows> {
   try {
     for (let remaining = scan.limit; remaining > 0;) {
       const page = await scanner.next(Math.min(remaining, core.pageRowsMax))

@@ -1,13 +1,14 @@
 import type { Span } from '../../common/base/descriptor.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
-import { compareEnds, contains, isValid } from '../../common/base/span.js'
+import { compareEnds, contains, intersection, isValid } from '../../common/base/span.js'
 import { type HashedTimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import type { Page } from './pages.js'
-import type { RangeSource } from './ranges.js'
+import { type RangeSource, renewPins } from './ranges.js'
 import { type ReadAhead, readAheadOf } from './read-ahead.js'
+import { visibleSpans } from './spans.js'
 
 /**
  * A read protects (pins) its version from garbage collection for `readPinMs`. Scans renew it this often in that time.
@@ -22,7 +23,7 @@ export interface SpanScannerDeps extends RangeSource {
 export interface SpanScanRequest extends Span {
   readonly reverse: boolean
   readonly keysOnly: boolean
-  /** Keys to leave out. At most one page of them is fetched. */
+  /** Keys to leave out. No page begins among them. */
   readonly hidden?: Span | undefined
   /** Reads all ranges at this version, which their clocks must have reached. */
   readonly at?: Version
@@ -30,6 +31,8 @@ export interface SpanScanRequest extends Span {
   readonly expiredByMs?: number | undefined
   /** Lets the nodes count the rows instead of sending them. It cannot be combined with `hidden`. */
   readonly countOnly?: boolean
+  /** Counts what the caller has taken, so that a slow loop over one page is not mistaken for a forgotten scan. */
+  readonly progress?: { readonly entries: number }
 }
 
 /** A page of a scan: the entries of `span` as of version `at`. */
@@ -39,6 +42,8 @@ export interface ScannedPage {
   readonly count: number
   readonly span: Span
   readonly at: Version
+  /** The span of the range that it was read from. */
+  readonly range: Span
   /** Whether it was read at the same version as the previous page, because both belong to what was one range. */
   readonly isContinuation: boolean
 }
@@ -61,7 +66,8 @@ export class SpanScanner extends WheelTimer {
    * range.
    */
   #pinned: { readonly span: Span; readonly at: Version; readonly expiredByMs: number | undefined } | null = null
-  #lastRequestAtMs: number
+  #activeAtMs: number
+  #entriesAtRenewal = 0
 
   constructor(deps: SpanScannerDeps, request: SpanScanRequest, call: CoreCallOptions) {
     super()
@@ -69,23 +75,25 @@ export class SpanScanner extends WheelTimer {
     this.#request = request
     this.#call = call
     this.#readAhead = readAheadOf(deps, call)
-    this.#unread = request
-    this.#lastRequestAtMs = deps.clock.monotonicMs()
+    this.#unread = this.#skipHiddenStart(request)
+    this.#activeAtMs = deps.clock.monotonicMs()
   }
 
   /** Reads the next page, which may be empty; null: there is none. Call it again only after it has resolved. */
-  async next(limit: number): Promise<ScannedPage | null> {
+  async next(limit: number, bytesMax = this.#deps.limits.scanBytesMax): Promise<ScannedPage | null> {
     const unread = this.#unread
     if (unread === null || !isValid(unread)) return null
     const { reverse, keysOnly, countOnly } = this.#request
-    this.#lastRequestAtMs = this.#deps.clock.monotonicMs()
+    this.#activeAtMs = this.#deps.clock.monotonicMs()
     const view = this.#pinned ?? this.#request
     const request = {
-      ...unread,
+      start: unread.start,
+      end: unread.end,
       reverse,
       keysOnly,
       countOnly,
       limit,
+      bytesMax,
       at: view.at ?? null,
       expiredByMs: view.expiredByMs,
     }
@@ -99,13 +107,13 @@ export class SpanScanner extends WheelTimer {
     const remaining = resume === null ? null : this.#remainderFrom(pinnedSpan, resume)
     const expiredByMs = request.at === null ? timeMs : request.expiredByMs
     this.#pinned = remaining === null || !isValid(remaining) ? null : { span: remaining, at, expiredByMs }
-    // Renew the pin only while a range is partly read. Slot 0 means that the renewal timer is not armed.
-    if (this.#pinned === null) this.end()
+    // Slot 0 means that the renewal timer is not armed.
+    if (this.#stillNeeded() === null) this.#deps.wheel.disarm(this)
     else if (this.slot === 0) this.#scheduleRenewal()
     const span = reverse
       ? { start: resume ?? unread.start, end: unread.end }
       : { start: unread.start, end: resume ?? unread.end }
-    return { rows, count, span, at, isContinuation }
+    return { rows, count, span, at, range, isContinuation }
   }
 
   /** Removes the hidden rows from a page. If the page ends among them, the next one begins on their far side. */
@@ -113,8 +121,19 @@ export class SpanScanner extends WheelTimer {
     const { hidden, reverse } = this.#request
     if (hidden === undefined) return page
     const rows = page.rows.filter(({ key }) => !contains(hidden, key))
-    if (page.resume === null || !contains(hidden, page.resume)) return { ...page, rows, count: rows.length }
-    return { ...page, rows, count: rows.length, resume: reverse ? hidden.start : hidden.end }
+    if (page.resume === null) return { ...page, rows, count: rows.length }
+    const rest = this.#skipHiddenStart(this.#remainderFrom(this.#request, page.resume))
+    const resume = reverse ? rest.end : rest.start
+    return { ...page, rows, count: rows.length, resume: isValid(rest) ? resume : null }
+  }
+
+  /** Cuts off the hidden keys with which a span begins, in the order of the scan. */
+  #skipHiddenStart(span: Span): Span {
+    const { hidden, reverse } = this.#request
+    if (hidden === undefined) return span
+    if (!reverse) return contains(hidden, span.start) ? { start: hidden.end!, end: span.end } : span
+    const isHidden = compareEnds(hidden.start, span.end) < 0 && compareEnds(span.end, hidden.end) <= 0
+    return isHidden ? { start: span.start, end: hidden.start } : span
   }
 
   #remainderFrom({ start, end }: Span, resume: Key): Span {
@@ -123,7 +142,7 @@ export class SpanScanner extends WheelTimer {
 
   /** Ends the scan and stops pinning its version. */
   end(): void {
-    this.#pinned = null
+    this.#unread = null
     this.#deps.wheel.disarm(this)
   }
 
@@ -134,23 +153,25 @@ export class SpanScanner extends WheelTimer {
 
   /** Runs on the renewal timer. Renewals stop after a long pause, so that a forgotten scan cannot block GC forever. */
   override onDue(nowMs: number): void {
-    if (this.#pinned === null || this.#deps.limits.exceeds('scanPauseMsMax', nowMs - this.#lastRequestAtMs)) return
-    void this.#renewPin()
+    const { limits } = this.#deps
+    const { hidden, progress } = this.#request
+    const entries = progress?.entries ?? 0
+    if (entries !== this.#entriesAtRenewal) this.#activeAtMs = nowMs
+    this.#entriesAtRenewal = entries
+    const needed = this.#stillNeeded()
+    if (needed === null || limits.exceeds('scanPauseMsMax', nowMs - this.#activeAtMs)) return
+    // Errors are ignored, because the next page will report them.
+    const call = { ...this.#call, timeout: limits.readPinMs / PIN_RENEWALS }
+    void renewPins(this.#deps, { spans: visibleSpans({ ...needed.span, hidden }), at: needed.at }, call)
     this.#scheduleRenewal()
   }
 
-  /** Renews the pin on each remaining range. Errors are ignored, because the next page will report them. */
-  async #renewPin(): Promise<void> {
-    const { limits, scanPage } = this.#deps
-    const call = { ...this.#call, timeout: limits.readPinMs }
-    let from = this.#pinned?.span.start ?? null
-    while (this.#pinned !== null && from !== null) {
-      const { span, at } = this.#pinned
-      const end = compareEnds(span.end, this.#request.end) < 0 ? span.end : this.#request.end
-      if (!isValid({ start: from, end })) return
-      const request = { start: from, end, reverse: false, keysOnly: true, limit: 1, at }
-      const page = await scanPage(request, call).catch(() => null)
-      from = page?.range.end ?? null
-    }
+  /** The keys that must still be read at a version that is already chosen. Ranges that were left are not among them. */
+  #stillNeeded(): { readonly span: Span; readonly at: Version } | null {
+    const unread = this.#unread
+    if (unread === null || !isValid(unread)) return null
+    if (this.#request.at !== undefined) return { span: unread, at: this.#request.at }
+    const span = this.#pinned && intersection(this.#pinned.span, unread)
+    return span && { span, at: this.#pinned!.at }
   }
 }

@@ -51,7 +51,7 @@ export class IndexReader implements AnyIndex {
   async *scan(query: AnyQuery = {}): AsyncIterable<AnyRow> {
     checkQuery(query)
     const index = await this.#state.open(this.#defined)
-    const entries = this.#state.reader.scan(this.#scanOf(index, query))
+    const entries = this.#state.reader.scan(this.scanOf(index, query))
     for await (const chunk of inChunks(entries, PAGE_ROWS)) yield* await this.#rowsOf(index, chunk)
   }
 
@@ -65,7 +65,7 @@ export class IndexReader implements AnyIndex {
   async #scanPage(query: AnyQuery): Promise<RowPage<AnyRow>> {
     const limit = pageLimitOf(query)
     const index = await this.#state.open(this.#defined)
-    const { entries, cursor } = await this.#state.reader.scanPage({ ...this.#scanOf(index, query), limit })
+    const { entries, cursor } = await this.#state.reader.scanPage({ ...this.scanOf(index, query), limit })
     return { rows: await this.#rowsOf(index, entries), cursor }
   }
 
@@ -87,7 +87,8 @@ export class IndexReader implements AnyIndex {
     return [...layout.indexPrefix(index), ...keyValues(index.on, values, options)]
   }
 
-  #scanOf(index: IndexDescriptor | null, query: AnyQuery): ScanQuery {
+  /** Converts a query of rows to one of the stored keys. */
+  scanOf(index: IndexDescriptor | null, query: AnyQuery): ScanQuery {
     const { prefix: _, ...rest } = query
     const spanOf = (values: unknown) => storedSpan({ prefix: this.#lookupKeyOf(index, values, { isPrefix: true }) })
     const { start, end } = querySpan(query, spanOf)

@@ -4,8 +4,9 @@ import {
   invalidArgument,
   ONE_OPTIONS_OBJECT,
 } from '../../common/base/arguments.js'
-import { type AnyQuery, checkQuery, PAGE_ROWS } from '../../common/base/index-keys.js'
+import type { AnyQuery } from '../../common/base/index-keys.js'
 import type { Accepting, Schema } from '../../common/base/schema.js'
+import { callOf } from '../buckets/context.js'
 import type { ClientCore } from '../core.js'
 import { HoldfastClient } from '../holdfast.js'
 import { sdkObservers } from '../observers.js'
@@ -15,11 +16,11 @@ import { TransactionAttempt } from '../transactions/attempt.js'
 import { expectOutsideTransaction } from '../transactions/callback-scope.js'
 import type { Snapshot, Transaction, TransactionOptions } from '../transactions/types.js'
 import type { Holdfast } from '../types.js'
-import type { TableDescriptor } from './descriptor.js'
+import { clientReads, snapshotState, type Transact } from './client-reads.js'
 import { DescriptorCache } from './descriptor-cache.js'
 import { type AnyDefinition, type AnyRow, type DefinedIndex, TableLayout } from './layout.js'
 import { Migration } from './migration.js'
-import { type AnyIndex, IndexReader, type TableState } from './reads.js'
+import { type AnyIndex, IndexReader } from './reads.js'
 import { TableTransaction } from './table-transaction.js'
 import type { IndexDefinitions, KeyField, MigrateOptions, Table, TableDefinition } from './types.js'
 
@@ -68,9 +69,6 @@ export function table(...args: unknown[]): unknown {
   return args.length === 0 ? define : define(...args)
 }
 
-/** Runs a call in the caller's transaction, or in a new one. */
-type Transact = <T>(call: (table: TableTransaction) => Promise<T>) => Promise<T>
-
 /** Implements `Table`. */
 class UntypedTable {
   readonly name: string
@@ -104,7 +102,8 @@ class UntypedTable {
         expectOutsideTransaction(`a method of ${this.name}.in(db)`, `use ${this.name}.in(tx) instead`)
         return target.transaction((tx) => call(this.#join(tx as TransactionAttempt)), options)
       }
-      return { ...this.#reads((index) => readPerCall(this.#layout, index, transact)), ...writes(transact) }
+      const deps = { db: target, layout: this.#layout, transact, call: callOf(options ?? {}) }
+      return { ...this.#reads((index) => clientReads(deps, index)), ...writes(transact) }
     }
     if (options !== undefined) throw invalidArgument('the options', options, 'none in a transaction or snapshot')
     if (target instanceof TransactionAttempt) {
@@ -159,36 +158,5 @@ function publicReads(reader: AnyIndex): AnyIndex {
     get: (key) => reader.get(key),
     scan: (query, ...extra: unknown[]) => reader.scan(checked(query, extra)),
     scanPage: (query, ...extra: unknown[]) => reader.scanPage(checked(query, extra)),
-  }
-}
-
-/** Reads with one read-only transaction per get or page. */
-function readPerCall(layout: TableLayout, index: DefinedIndex | null, transact: Transact): AnyIndex {
-  const scanPage = (query?: AnyQuery) => transact((state) => new IndexReader(layout, state, index).scanPage(query))
-  return {
-    get: (values) => transact((state) => new IndexReader(layout, state, index).get(values)),
-    scanPage,
-    async *scan(query = {}) {
-      checkQuery(query)
-      let { cursor, limit: remaining = Number.POSITIVE_INFINITY } = query
-      do {
-        const page = await scanPage({ ...query, cursor, limit: Math.min(remaining, PAGE_ROWS) })
-        yield* page.rows
-        remaining -= page.rows.length
-        cursor = page.cursor
-      } while (cursor !== null && remaining > 0)
-    },
-  }
-}
-
-/** A snapshot contains the descriptor of its own version, so it needs no lease. */
-function snapshotState(layout: TableLayout, reader: Snapshot): TableState {
-  let stored: TableDescriptor | undefined
-  return {
-    reader,
-    async open(index) {
-      stored ??= layout.expectStored(await reader.get<TableDescriptor>(layout.descriptorKey))
-      return index && layout.readyIndex(stored, index)
-    },
   }
 }

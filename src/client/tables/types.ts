@@ -82,8 +82,9 @@ export interface RowPage<Row> {
 /** Reads rows in the order of the primary key or of an index. */
 export interface RowScanner<Row, Values extends readonly unknown[]> {
   /**
-   * Iterates over rows. Outside a transaction or snapshot, each 100 rows are read at their own point in time, so a row
-   * whose indexed fields change meanwhile can be missed or returned twice.
+   * Iterates over rows, all read at one point in time.
+   *
+   * @throws HoldfastError `COMPACTED` outside a transaction, if the loop runs for a day or pauses for an hour.
    */
   scan(query?: RowQuery<Values>): AsyncIterable<Row>
   /** Returns one page of rows, all read at one point in time, and a cursor for the next. */

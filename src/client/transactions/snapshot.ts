@@ -7,11 +7,18 @@ import { versionMs } from '../../common/base/version.js'
 import { isOverdue, type Row } from '../../common/protocol/rows.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { countRows } from '../scans/count.js'
-import { concurrencyOf, probeRanges } from '../scans/ranges.js'
+import { advancing, probeRanges, renewPins } from '../scans/ranges.js'
 import { type RowScan, scanRows } from '../scans/scan.js'
 import { PIN_RENEWALS } from '../scans/span-scanner.js'
 import { RowReader } from './row-reader.js'
 import type { SnapshotHandle } from './types.js'
+
+interface SnapshotRequest {
+  readonly spans: readonly Span[]
+  /** The spans that stay readable until the snapshot is closed, by default all. A scan pins its own unread part. */
+  readonly pinned?: readonly Span[]
+  readonly call: CoreCallOptions
+}
 
 /**
  * Implements `Holdfast.openSnapshot`. Each range has its own clock, so opening a snapshot takes two rounds:
@@ -24,31 +31,33 @@ import type { SnapshotHandle } from './types.js'
  */
 export async function openSnapshot(
   core: ClientCore,
-  { spans, call }: { readonly spans: readonly Span[]; readonly call: CoreCallOptions },
+  { spans, pinned, call }: SnapshotRequest,
 ): Promise<SnapshotHandle> {
   const merged = mergeSpans(spans.filter(isValid))
   const ranges = await probeRanges(core, { spans: merged, at: null }, call)
   const version = core.seen
   const behind = ranges.filter((range) => range.version < version)
-  await probeRanges(core, { spans: behind, at: version }, { ...call, weak: { kind: 'follower' } })
-  return new SnapshotReader(core, { spans: merged, version, call })
+  await probeRanges(core, { spans: behind, at: version }, advancing(call))
+  return new SnapshotReader(core, { spans: merged, pinned: pinned ?? merged, version, call })
 }
 
 class SnapshotReader extends RowReader implements SnapshotHandle {
   readonly version: Version
   readonly #core: ClientCore
   readonly #spans: readonly Span[]
+  readonly #pinned: readonly Span[]
   /** The snapshot leaves out the rows that had expired at its version, and keeps all others. */
   readonly #expiredByMs: number
   readonly #call: CoreCallOptions
   readonly #ended = new AbortController()
   #lastReadAtMs: number
 
-  constructor(core: ClientCore, options: { spans: readonly Span[]; version: Version; call: CoreCallOptions }) {
+  constructor(core: ClientCore, options: Required<SnapshotRequest> & { readonly version: Version }) {
     super()
     this.#core = core
     this.version = options.version
     this.#spans = options.spans
+    this.#pinned = options.pinned
     this.#expiredByMs = versionMs(options.version)
     this.#call = options.call
     this.#lastReadAtMs = core.clock.monotonicMs()
@@ -112,10 +121,7 @@ class SnapshotReader extends RowReader implements SnapshotHandle {
     for (;;) {
       await core.sleep(intervalMs, signal)
       if (core.limits.exceeds('scanPauseMsMax', core.clock.monotonicMs() - this.#lastReadAtMs)) return
-      const ranges = this.#spans.flatMap((span) => core.divide(span))
-      const pin = (span: Span) =>
-        probeRanges(core, { spans: [span], at: this.version }, { signal, timeout: intervalMs })
-      while (ranges.length > 0) await Promise.allSettled(ranges.splice(0, concurrencyOf(core)).map(pin))
+      await renewPins(core, { spans: this.#pinned, at: this.version }, { signal, timeout: intervalMs })
     }
   }
 }

@@ -12,7 +12,11 @@ import type { Writer } from './wire/writer.js'
  */
 export type WeakRead =
   | { readonly kind: 'leaderLease' }
-  | { readonly kind: 'follower' }
+  | {
+      readonly kind: 'follower'
+      /** Makes the client try the leader first, which cannot lag. It is not sent. */
+      readonly prefersLeader?: true
+    }
   | { readonly kind: 'stale'; readonly maxStaleMs: number }
 
 /** Whether this is a follower or stale read, which needs no leader. */

@@ -1,5 +1,5 @@
 import { decodeValue } from '../../../src/client/data/values.js'
-import type { Holdfast, Reader, Transaction } from '../../../src/client/index.js'
+import type { CallOptions, Holdfast, Reader, Transaction } from '../../../src/client/index.js'
 import { storedSpan } from '../../../src/client/scans/spans.js'
 import { contains } from '../../../src/common/base/span.js'
 import type { Caller, Workload, World } from './world.js'
@@ -59,7 +59,24 @@ export class Bank implements Workload {
       () => transact('audit', (tx) => this.#audit(tx, 'an attempt of a transaction')),
       () => caller.call('batch', (db, options) => db.batch(increments, options)),
       () => caller.call('snapshot', (db, options) => db.snapshot(SPAN, auditSnapshot, options)),
+      () => caller.call('plain read', (db, options) => this.#auditInOneCall(db, options)),
     ])()
+  }
+
+  /** One call needs neither a transaction nor a snapshot to see one moment. */
+  async #auditInOneCall(db: Holdfast, options: CallOptions): Promise<void> {
+    const { random } = this.#world
+    const query = { ...SPAN, ...options, reverse: random.chance(0.5) }
+    const balances: number[] = []
+    const method = random.pick(['getMany', 'scanPage', 'scan'])
+    if (method === 'getMany') {
+      for (const balance of await db.getMany<number>(ACCOUNTS, options)) balances.push(balance ?? 0)
+    } else if (method === 'scanPage') {
+      for (const { value } of (await db.scanPage<number>(query)).entries) balances.push(value)
+    } else {
+      for await (const { value } of db.scan<number>(query)) balances.push(await this.#world.jitter().then(() => value))
+    }
+    this.#checkTotal(balances, `a plain ${method}`)
   }
 
   async #audit(reader: Reader, what: string): Promise<void> {

@@ -9,6 +9,7 @@ const CALLS = [
   'audit',
   'batch',
   'snapshot',
+  'plain read',
   'append',
   'transaction',
   'get',

@@ -1,4 +1,5 @@
 import type { CallOptions, Entry } from '../../../client/types.js'
+import { RANGE_BY_RANGE } from '../../../common/base/range-by-range.js'
 import { keys, type RowKey, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 import { coalesced, growingTimeout, retryTransient } from '../base/timing.js'
@@ -7,7 +8,7 @@ import { FencedError } from './fence.js'
 import type { ShardServices } from './services.js'
 
 /** A multi-shard read is as slow as its slowest range. After this timeout, each shard record is read separately. */
-const SHARED_READ_OPTIONS = { timeout: 500 }
+const SHARED_READ_OPTIONS = { timeout: 500, ...RANGE_BY_RANGE }
 
 /** What a host reads just before it claims a shard. */
 export interface PreparedClaim {

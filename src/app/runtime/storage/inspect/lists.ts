@@ -4,8 +4,10 @@
  * Each shard has a shard record with its owner and its counters, and built-in indexes, such as `all` and `suspended`,
  * whose keys are `[shard, [indexName], …]`.
  */
+
 import type { Holdfast } from '../../../../client/types.js'
 import { parseAppKey } from '../../../../common/base/app-keys.js'
+import { RANGE_BY_RANGE } from '../../../../common/base/range-by-range.js'
 import { isName } from '../../../model/entity/definition.js'
 import {
   type EntityTypeRow,
@@ -72,7 +74,7 @@ export function shardsOf({ app, type, shards }: StoredEntityType): ShardKey[] {
 
 /** Returns the records by shard number. A shard that no host has ever owned has none. */
 export function readShardRecords(db: Holdfast, type: StoredEntityType): Promise<(ShardRecord | undefined)[]> {
-  return db.getMany<ShardRecord>(shardsOf(type).map(keys.shardRecord))
+  return db.getMany<ShardRecord>(shardsOf(type).map(keys.shardRecord), RANGE_BY_RANGE)
 }
 
 /** Returns the highest version of an entity type that has claimed any of its shards, or 0. */
