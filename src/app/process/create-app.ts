@@ -23,6 +23,7 @@ import { listenOnPort, type PortRange } from '../../common/process/port-range.js
 import { gatewayAddress, HttpGateway } from '../http/gateway.js'
 import { GatewayGuard } from '../http/guard.js'
 import { createHandler, type HttpHandler } from '../http/handler.js'
+import { expectServableLists } from '../http/lists/fields.js'
 import { HANDLER_OPTION_TYPES, HTTP_OPTION_TYPES, type HttpHandlerOptions, type HttpOptions } from '../http/options.js'
 import { HttpService } from '../http/service.js'
 import type { App, AppOptions } from '../model/app-types.js'
@@ -376,6 +377,7 @@ export async function startApp(
     expectOptions(handlerOptions, HANDLER_OPTION_TYPES)
     const service = new HttpService(httpDeps, handlerOptions)
     httpServices.push(service)
+    expectServableLists(app, handlerOptions.expose)
     return createHandler(service)
   }
   const closeApp = app.close.bind(app)
@@ -397,6 +399,7 @@ export async function startApp(
     if (app.host === null) await httpDeps.pause.refresh()
     const gateway = httpAddress && new HttpGateway({ ...httpDeps, guard, proxyKey: deployment?.proxyKey }, options)
     if (gateway !== null) httpServices.push(gateway)
+    expectServableLists(app, options.expose)
     const httpPorts = deployment?.ports ?? httpAddress?.port ?? 0
     const url = gateway && (await listenOnPort(httpPorts, (port) => gateway.listen({ ...httpAddress!, port })))
     probes.onStarted(healthOf(app))

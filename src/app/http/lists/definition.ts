@@ -20,6 +20,7 @@ export interface ListDefinition {
   readonly prefix: readonly unknown[] | ListFunction
   readonly bounds: ListFunction | undefined
   readonly schemas: readonly Schema[]
+  readonly fields: readonly string[] | undefined
   readonly limit: number
   readonly reverse: boolean
 }

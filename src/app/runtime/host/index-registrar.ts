@@ -1,4 +1,5 @@
 import { HoldfastError } from '../../../common/base/errors.js'
+import { FORMAT_OF_0_9 } from '../../../common/base/library.js'
 import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import {
@@ -6,6 +7,7 @@ import {
   type IndexRelease,
   withDeclared,
   withDropped,
+  withFirstFields,
   withoutUnused,
   withRebuilt,
   withRelease,
@@ -130,7 +132,13 @@ export class IndexRegistrar {
 
   /** Returns the catalog without the unused indexes, and with all that this host declares. */
   #reconciled({ type, indexes, schemaVersion }: EntityDefinition, catalog: IndexCatalog): IndexCatalog {
-    return withDeclared(withoutUnused(catalog, this.#hostedSignatures(type)), indexes, schemaVersion)
+    // Fields are recorded beforehand too, so that those of this host do not count as the first of an existing index.
+    const used = withoutUnused(this.#withFirstFields(catalog), this.#hostedSignatures(type))
+    return this.#withFirstFields(withDeclared(used, indexes, schemaVersion))
+  }
+
+  #withFirstFields(catalog: IndexCatalog): IndexCatalog {
+    return this.#host.router.directory.format >= FORMAT_OF_0_9 ? withFirstFields(catalog) : catalog
   }
 
   #hostedSignatures(type: string): string[] {

@@ -12,6 +12,7 @@ import {
   leasesOf,
   openApp,
   readOperationsOf,
+  registryOf,
   viewPollerOf,
 } from '../../../app/runtime/host/app.js'
 import { HoldfastClient } from '../../../client/holdfast.js'
@@ -78,6 +79,10 @@ export class SimHost implements SimulatedHost {
 
   get entityRestorer(): ReturnType<typeof entityRestorerOf> {
     return entityRestorerOf(this.#app)
+  }
+
+  get directory(): ReturnType<typeof registryOf> {
+    return registryOf(this.#app)
   }
 
   get viewPoller(): ReturnType<typeof viewPollerOf> {

@@ -6,7 +6,7 @@
  */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isEqualValue } from '../values/equality.js'
-import { DECLARED_INDEXES_MAX, type IndexSpec, signatureOf } from './definition.js'
+import { DECLARED_INDEXES_MAX, fieldsOf, type IndexSpec, signatureOf } from './definition.js'
 
 /** The format of catalogs and of the rows of indexes. */
 export const INDEX_FORMAT = 2
@@ -41,6 +41,8 @@ export interface IndexCatalog {
   readonly current: IndexRelease
   /** The signatures of the release before it. */
   readonly previous: readonly string[]
+  /** The fields that the index of each name had when it was first seen in format 10. A list serves no others unasked. */
+  readonly firstFields?: readonly { readonly name: string; readonly fields: readonly string[] }[]
 }
 
 export const EMPTY_CATALOG: IndexCatalog = {
@@ -92,6 +94,17 @@ export function withDeclared(catalog: IndexCatalog, specs: readonly IndexSpec[],
   }
   if (isEqualValue(indexes, catalog.indexes)) return catalog
   return { ...catalog, revision: catalog.revision + 1, nextId, indexes }
+}
+
+/** Records the fields of each index whose name is new, and forgets the names that no index has any more. */
+export function withFirstFields(catalog: IndexCatalog): IndexCatalog {
+  const known = catalog.firstFields ?? []
+  const firstFields = [...Map.groupBy(catalog.indexes, ({ name }) => name)].map(
+    ([name, indexes]) =>
+      known.find((each) => each.name === name) ?? { name, fields: [...new Set(indexes.flatMap(fieldsOf))] },
+  )
+  const isUnchanged = firstFields.length === known.length && firstFields.every((each) => known.includes(each))
+  return isUnchanged ? catalog : { ...catalog, firstFields }
 }
 
 export function withDropped(catalog: IndexCatalog, isDropped: (index: RegisteredIndex) => boolean): IndexCatalog {

@@ -27,6 +27,11 @@ export function signatureOf({ name, on, include }: IndexSpec): string {
   return JSON.stringify([name, on, include])
 }
 
+/** Returns the fields that a row of the index has besides its id. */
+export function fieldsOf({ on, include }: IndexSpec): string[] {
+  return [...on, ...include]
+}
+
 /** Validates the option `indexes` of an entity type. */
 export function indexSpecsOf(declarations: Declarations, initialState: InitialState): IndexSpec[] {
   const count = Object.keys(declarations).length
