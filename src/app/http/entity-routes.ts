@@ -49,7 +49,7 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
 async function serveCommand(context: RouteContext, definition: EntityDefinition, name: string) {
   const { exchange, access, id } = context
   const args = parseArguments('the body', await access.admit())
-  const idempotencyKey = idempotencyKeyOf(exchange.request, access.caller)
+  const idempotencyKey = idempotencyKeyOf(exchange.request, access)
   const call = prepareCommand(context, definition, { id, name, args, idempotencyKey })
   await exchange.sendJson(200, valueToJson((await call()) ?? null))
 }

@@ -7,7 +7,11 @@ const STRING = { type: 'string' }
 const BOOLEAN = { type: 'boolean' }
 const PARAMETERS = {
   id: { in: 'path', required: true, description: 'The id of the entity or run.' },
-  'Idempotency-Key': { in: 'header', description: 'Any string. Requests with the same key take effect once.' },
+  'Idempotency-Key': {
+    in: 'header',
+    description:
+      'Requests with the same key take effect once. An anonymous client needs at least 20 random characters.',
+  },
   cursor: { in: 'query', description: 'The "cursor" of the previous page.' },
   through: { in: 'query', description: 'The "cursor" of the last page that a stream shows, or "end" for all pages.' },
   wait: { in: 'query', description: 'How long to wait for the result, such as 30s. At most 1m.' },

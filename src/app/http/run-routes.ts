@@ -343,7 +343,7 @@ function parseRunCursor(cursor: string): Pick<RunSummary, 'id' | 'updatedAt'> {
 }
 
 function requestKeyOf({ exchange, access }: RunContext): { text: string } | undefined {
-  const text = idempotencyKeyOf(exchange.request, access.caller)
+  const text = idempotencyKeyOf(exchange.request, access)
   return text === undefined ? undefined : { text }
 }
 

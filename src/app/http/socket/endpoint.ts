@@ -10,7 +10,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { messageOf } from '../../model/entity/calls/outcome.js'
 import { expectId } from '../../model/entity/definition.js'
 import { RefusalError } from '../errors.js'
-import { expectArguments, scopedKey, valueFromClient } from '../request.js'
+import { expectArguments, expectUniqueKey, scopedKey, valueFromClient } from '../request.js'
 import type { AccessRules } from '../rules.js'
 import type { SocketRequest } from './request.js'
 
@@ -64,6 +64,7 @@ export function argumentsOf(request: SocketRequest): unknown[] {
 export function changeKeyOf({ message: { key }, access }: SocketRequest): { text: string; issuedAt: number } {
   const time = typeof key === 'string' ? /^[\w-]{1,64}@(\d{1,15})$/.exec(key)?.[1] : undefined
   if (time === undefined) throw invalidArgument('the key', key, 'text@time, with the time of a frame from the server')
+  expectUniqueKey("the key's text", key!.split('@')[0]!, access)
   const ageMs = access.shared.nowMs() - Number(time)
   if (ageMs < -KEY_AHEAD_MS_MAX) throw new RefusalError('UNAVAILABLE', "the key's time is in the future; try again")
   if (ageMs > KEY_AGE_MS_MAX) throw new RefusalError('OUTCOME_UNKNOWN', 'the key is over two minutes old')

@@ -214,7 +214,7 @@ it.each([
 })
 
 describe('an HTTP client', () => {
-  const KEY = { 'idempotency-key': 'once' }
+  const KEY = { 'idempotency-key': crypto.randomUUID() }
   const request = (path: string, init: RequestInit) => fetch(`${app.url}/-/runs/tab/${path}`, init)
 
   it('gets a late answer by repeating its update', async () => {
