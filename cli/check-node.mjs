@@ -3,9 +3,9 @@
 import { readFileSync } from 'node:fs'
 
 const { engines } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'))
-const oldest = Number(engines.node.replace('>=', ''))
+const oldest = engines.node.replace('>=', '')
 
-if (Number.parseInt(process.versions.node, 10) < oldest) {
+if (process.versions.node.localeCompare(oldest, 'en', { numeric: true }) < 0) {
   const problem = `Holdfast needs Node ${oldest} or later, but ${process.execPath} is Node ${process.versions.node}`
   console.error(`error: ${problem}; install a later one, and put it first on the PATH`)
   process.exit(2)

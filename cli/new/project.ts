@@ -63,7 +63,7 @@ function writeFiles(path: string, template: Template, packages: HoldfastPackages
     name: basename(path),
     private: true,
     type: 'module',
-    engines: { node: '>=26' },
+    engines: { node: '>=26.1' },
     scripts: { ...template.scripts, test: 'vitest run', typecheck: 'tsc' },
     dependencies: { ...dependencies, holdfast: packages.sdk },
     devDependencies: { ...DEV_DEPENDENCIES, ...devDependencies, 'holdfast-server': packages.server },

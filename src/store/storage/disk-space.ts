@@ -10,7 +10,6 @@ export interface DiskSpace {
 /** Measures the file system that holds `path`. */
 export async function diskSpaceOf(path: string): Promise<DiskSpace> {
   // Blocks are counted in `frsize`. `bsize` is the preferred size of a transfer, which on virtiofs is 256 times larger.
-  // Node 26.0 does not report `frsize`.
-  const { blocks, bavail, bsize, frsize = bsize } = await statfs(path)
+  const { blocks, bavail, frsize } = await statfs(path)
   return { capacityBytes: blocks * frsize, freeBytes: bavail * frsize }
 }
