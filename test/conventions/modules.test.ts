@@ -59,6 +59,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
       'src/client/data/values.ts',
       'src/client/data/encodable.ts',
       'src/client/data/buffers.ts',
+      'src/client/data/value-size.ts',
       'src/client/data/value-json.ts',
     ],
   },

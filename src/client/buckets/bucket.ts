@@ -51,7 +51,8 @@ export class BucketClient implements Bucket {
   async put(key: BucketKey, value: unknown, options: BucketPutOptions = {}): Promise<{ version: number }> {
     checkOptions('bucket.put', options)
     const { codec = this.#codec, ...writeOptions } = options
-    const bytes = encodeLargeValue(value, codec)
+    // Only bytes make sense in parts, so any other value must be small enough for `get`.
+    const bytes = encodeLargeValue(value, codec, codec === 'bytes' ? Number.POSITIVE_INFINITY : GET_BYTES_MAX)
     const { db, settings } = this.#context
     const { version } = await this.#write(key, async () => {
       if (bytes.length > settings.inlineBytesMax) return this.#upload(key, [bytes], codec, writeOptions)

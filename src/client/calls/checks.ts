@@ -22,11 +22,7 @@ export function validateWrite(
   write: Pick<WriteBody, 'conditions' | 'writes' | 'transaction'>,
   limits: Limits,
 ): HoldfastError | null {
-  const error = rejection(() => checkOperations(write, { limits, formatKey }))
-  if (error?.code !== 'TOO_LARGE') return error
-  const hasLargeValue = write.writes.some((each) => each.kind === 'put' && each.value.length > limits.valueBytesMax)
-  if (!hasLargeValue) return error
-  return new HoldfastError('TOO_LARGE', `${error.message}; store larger values in a bucket: db.bucket(prefix).put(…)`)
+  return rejection(() => checkOperations(write, { limits, formatKey }))
 }
 
 function rejection(check: () => void): HoldfastError | null {

@@ -4,6 +4,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { limits } from '../../common/base/limits.js'
 import { EncodableBuffer, isBuffer } from './buffers.js'
 import { MAP_TAG, SET_TAG } from './collections.js'
+import { leastBytesOf, ValueTooLargeError } from './value-size.js'
 
 // Encoders silently change some values: JSON turns NaN into null, and class instances come back as plain objects. This
 // file rejects such values before they are stored, so that a read returns exactly what was written.
@@ -38,9 +39,10 @@ const PARTS_MAX = limits.valueBytesMax
  * Checks that a value survives encoding unchanged. Returns it, or a copy in which some parts are replaced for the
  * encoder.
  * @throws HoldfastError INVALID_ARGUMENT, naming the first part that would be lost or changed, and where it is.
+ * @throws ValueTooLargeError once the parts that it has seen take more than `bytesMax`.
  */
-export function toEncodable(value: unknown, capabilities: CodecCapabilities): unknown {
-  return new EncodableVisitor(capabilities).visit(value)
+export function toEncodable(value: unknown, capabilities: CodecCapabilities, bytesMax: number): unknown {
+  return new EncodableVisitor(capabilities, bytesMax).visit(value)
 }
 
 /**
@@ -48,7 +50,7 @@ export function toEncodable(value: unknown, capabilities: CodecCapabilities): un
  * @throws HoldfastError INVALID_ARGUMENT
  */
 export function expectStorablePart(part: unknown, path: (string | number)[]): void {
-  new EncodableVisitor(ALL_TYPES, path, false).visit(part)
+  new EncodableVisitor(ALL_TYPES, Number.POSITIVE_INFINITY, path, false).visit(part)
 }
 
 /** Formats the start of a path like a property access. */
@@ -57,22 +59,33 @@ export function formatPath(path: readonly (string | number)[]): string {
 }
 
 /**
- * Whether the value can be passed to msgpack as it is. Several times faster than `toEncodable`, because it does not
- * look for symbol keys, array holes or extra array properties.
+ * Whether the value can be passed to msgpack as it is, and may fit into `bytesMax`. Several times faster than
+ * `toEncodable`, because it does not look for symbol keys, array holes or extra array properties.
  */
-export function isSimple(value: unknown, depth = 0): boolean {
-  if (typeof value === 'string') return value.isWellFormed()
-  if (typeof value === 'number') return !Object.is(value, -0)
-  if (typeof value !== 'object') return value === undefined ? depth > 0 : typeof value === 'boolean'
-  if (value === null) return true
-  if (depth > DEPTH_MAX) return false
-  if (Array.isArray(value)) {
-    for (let at = 0; at < value.length; at++) if (!isSimple(value[at], depth + 1)) return false
-    return true
+export function isSimple(value: unknown, bytesMax: number): boolean {
+  return roomAfter(value, bytesMax, 0) >= 0
+}
+
+/** Returns at most how many bytes of `room` a value leaves. That is negative if it is too large, or not simple. */
+function roomAfter(value: unknown, room: number, depth: number): number {
+  let left = room - 1
+  if (typeof value === 'string') {
+    left -= leastBytesOf(value, left)
+    return left >= 0 && value.isWellFormed() ? left : -1
   }
-  if (value.constructor !== Object) return value.constructor === Uint8Array
-  for (const name in value) if (!isSimple((value as Record<string, unknown>)[name], depth + 1)) return false
-  return true
+  if (typeof value === 'number') return Object.is(value, -0) ? -1 : left
+  if (value === null || typeof value === 'boolean' || (value === undefined && depth > 0)) return left
+  if (typeof value !== 'object' || depth > DEPTH_MAX) return -1
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length && left >= 0; at++) left = roomAfter(value[at], left, depth + 1)
+    return left
+  }
+  if (value.constructor !== Object) return value.constructor === Uint8Array ? left - (value as Uint8Array).length : -1
+  for (const name in value) {
+    if (left < 0) break
+    left = roomAfter((value as Record<string, unknown>)[name], left - name.length, depth + 1)
+  }
+  return left
 }
 
 /** UTF-8 cannot represent a lone surrogate, which would be read back as U+FFFD. */
@@ -85,9 +98,13 @@ class EncodableVisitor {
   readonly #capabilities: CodecCapabilities
   readonly #path: (string | number)[]
   readonly #isDeep: boolean
+  readonly #bytesMax: number
   #parts = 0
+  /** The visited parts take at least this much in either codec. */
+  #leastBytes = 0
 
-  constructor(capabilities: CodecCapabilities, path: (string | number)[] = [], isDeep = true) {
+  constructor(capabilities: CodecCapabilities, bytesMax: number, path: (string | number)[] = [], isDeep = true) {
+    this.#bytesMax = bytesMax
     this.#path = path
     this.#isDeep = isDeep
     this.#capabilities = capabilities
@@ -95,6 +112,7 @@ class EncodableVisitor {
 
   visit(value: unknown): unknown {
     const { hasExtendedTypes, negativeZero, partsMax = PARTS_MAX } = this.#capabilities
+    this.#addBytes(1)
     this.#parts++
     if (this.#parts > partsMax) this.#reject(`more than ${partsMax} parts`, 'TOO_LARGE')
     switch (typeof value) {
@@ -117,7 +135,14 @@ class EncodableVisitor {
     }
   }
 
+  #addBytes(bytes: number): void {
+    this.#leastBytes += bytes
+    if (this.#leastBytes <= this.#bytesMax) return
+    throw new ValueTooLargeError({ bytes: this.#leastBytes, bytesMax: this.#bytesMax, isExact: false })
+  }
+
   #text(text: string): string {
+    if (this.#isDeep) this.#addBytes(leastBytesOf(text, this.#bytesMax))
     return hasLoneSurrogate(text) ? this.#reject('a string with a lone surrogate') : text
   }
 
@@ -134,6 +159,7 @@ class EncodableVisitor {
 
   /** The encoder does not recognise bytes and dates of another realm, so they are copied. */
   #bytes(value: Uint8Array): unknown {
+    this.#addBytes(value.length)
     if (value.constructor === Uint8Array) return value
     if (isBuffer(value)) return new EncodableBuffer(value)
     return classOf(value) === 'Uint8Array'
@@ -169,20 +195,19 @@ class EncodableVisitor {
     // The prototype of a plain array, Array.prototype, is an array itself, in every realm; that of a subclass is not.
     if (!Array.isArray(Object.getPrototypeOf(value))) this.#reject(`an object of class ${classOf(value)}`)
     const { length } = value
-    // `Object.keys` lists the indexes first, in order. So a key beyond `length` is an extra property, and a last index
-    // in the wrong place means that there are holes.
-    const names = Object.keys(value)
-    const extra = names.length > length ? names[length] : undefined
-    if (extra !== undefined) this.#reject(`an array with a property ${extra}`)
-    if (length > 0 && names[length - 1] !== String(length - 1)) this.#reject('an array with holes')
     let copy: unknown[] | null = null
     for (let index = 0; index < length; index++) {
       const inner = value[index]
+      if (inner === undefined && !Object.hasOwn(value, index)) this.#reject('an array with holes')
       const encodable = this.#visitChild(index, inner)
       if (Object.is(encodable, inner)) continue
       copy ??= [...value]
       copy[index] = encodable
     }
+    // `Object.keys` lists the indexes first, so a key beyond `length` is an extra property. The list takes several times
+    // the memory of the array, so it is made once the array is known to fit.
+    const extra = Object.keys(value)[length]
+    if (extra !== undefined) this.#reject(`an array with a property ${extra}`)
     return copy ?? value
   }
 

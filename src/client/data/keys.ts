@@ -6,7 +6,7 @@ import type { Key } from '../../common/base/ids.js'
 import { KEYSPACES, splitStoredKey, storedKey } from '../../common/base/keyspace.js'
 import { limits } from '../../common/base/limits.js'
 import { textFromUtf8, utf8FromText } from '../../common/base/text.js'
-import { decodeTuple, encodeTuple, type TupleElement } from '../../common/base/tuple.js'
+import { decodeTuple, encodeTuple, TUPLE_DEPTH_MAX, type TupleElement } from '../../common/base/tuple.js'
 
 // Converts between the keys that users pass and stored keys. A stored key is a binary string (one character per byte)
 // that starts with a four-byte keyspace id, which keeps tuples apart from strings and bytes.
@@ -43,10 +43,28 @@ export function encodeKey(key: KeyInput): Key {
 
 /** Like `encodeKey`, but also accepts the empty key, which is the lowest key of its type. */
 export function encodeBound(key: KeyInput): Key {
+  const leastBytes = leastBytesOfKey(key, 0)
+  if (leastBytes > MEASURED_BYTES_MAX) throw keyTooLarge(`${leastBytes} bytes or more`)
   const stored = storeKey(key)
-  if (stored.length <= limits.keyBytesMax) return stored
-  const expected = `expected at most ${limits.keyBytesMax}`
-  throw new HoldfastError('TOO_LARGE', `the key has ${stored.length} bytes when stored; ${expected}`)
+  if (stored.length > limits.keyBytesMax) throw keyTooLarge(`${stored.length} bytes`)
+  return stored
+}
+
+/** A key is encoded up to this size, so that the error for one that is a little too long tells its exact size. */
+const MEASURED_BYTES_MAX = 4 * limits.keyBytesMax
+
+/** A lower bound of the stored size of a key or an element. The count ends once it is above `MEASURED_BYTES_MAX`. */
+function leastBytesOfKey(part: unknown, depth: number): number {
+  if (typeof part === 'string' || isBytes(part)) return part.length
+  // The encoder refuses a tuple that is nested deeper.
+  if (!Array.isArray(part) || depth > TUPLE_DEPTH_MAX) return 0
+  let bytes = part.length
+  for (let at = 0; at < part.length && bytes <= MEASURED_BYTES_MAX; at++) bytes += leastBytesOfKey(part[at], depth + 1)
+  return bytes
+}
+
+function keyTooLarge(size: string): HoldfastError {
+  return new HoldfastError('TOO_LARGE', `the key has ${size} when stored; expected at most ${limits.keyBytesMax}`)
 }
 
 /** The inverse of `encodeKey`. */

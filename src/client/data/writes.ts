@@ -1,14 +1,18 @@
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { Duration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import type { Key } from '../../common/base/ids.js'
+import { limits } from '../../common/base/limits.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
 import type { Delete, Expire, Increment, Put } from '../../common/protocol/writes.js'
 import { type ConditionOptions, conditionsOf } from './conditions.js'
 import type { RawOptions } from './entries.js'
+import { storedKeyToJson } from './key-json.js'
 import { encodeKey, type KeyInput } from './keys.js'
 import { expectNoTableKey } from './table-keys.js'
 import { expiryOf, type TtlOptions } from './ttl.js'
+import { ValueTooLargeError } from './value-size.js'
 import { encodeValue, isCodec, unknownCodec } from './values.js'
 
 // Converts the operations of single calls, batches and transactions to their protocol form.
@@ -20,7 +24,17 @@ export function putWrite(key: KeyInput, value: unknown, options: WriteOptions & 
   const encoding = options.raw === true ? 'bytes' : codec
   const stored = expectNoTableKey(encodeKey(key))
   const { ttlMs, expiresAt } = expiryOf(options)
-  return { kind: 'put', key: stored, codec, value: encodeValue(value, encoding), ttlMs, expiresAt }
+  return { kind: 'put', key: stored, codec, value: encodeValueOf(stored, value, encoding), ttlMs, expiresAt }
+}
+
+function encodeValueOf(key: Key, value: unknown, codec: Codec): Uint8Array {
+  try {
+    return encodeValue(value, codec)
+  } catch (error) {
+    if (!(error instanceof ValueTooLargeError)) throw error
+    const problem = `the value of ${JSON.stringify(storedKeyToJson(key))} has ${error.size}, expected at most ${limits.valueBytesMax}`
+    throw new HoldfastError('TOO_LARGE', `${problem}; store larger values in a bucket: db.bucket(prefix).put(…)`)
+  }
 }
 
 export function incrementWrite(key: KeyInput, by: unknown, options: WriteOptions, defaultCodec: Codec): Increment {

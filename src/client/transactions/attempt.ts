@@ -18,6 +18,7 @@ import { decodeConditionError } from '../data/conditions.js'
 import type { RawOptions } from '../data/entries.js'
 import type { KeyInput } from '../data/keys.js'
 import { comparesValues, explainEncodings, withoutCurrentValues } from '../data/value-conditions.js'
+import { ValueBudget } from '../data/value-size.js'
 import { checkOf, deleteWrite, expireWrite, incrementWrite, putWrite } from '../data/writes.js'
 import { ConflictError, conflictOn, RawConditionError } from '../errors.js'
 import { checkOptions } from '../options.js'
@@ -63,6 +64,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
   readonly #reservations: ReservationKeeper
   readonly #writes: WriteBuffer
   readonly #guards: Condition[] = []
+  readonly #guardValues = new ValueBudget('the checks of a transaction')
   readonly #versionBounds: (() => Promise<Version>)[] = []
   readonly #finalChecks: (() => void)[] = []
   readonly #asyncWrites: ObservedPromise<unknown>[] = []
@@ -140,7 +142,9 @@ export class TransactionAttempt extends RowReader implements Transaction {
     this.#checkOpen()
     expectNoExtraArguments('tx.check', extra, 'call it once for each condition')
     checkOptions('check in a batch', guard)
-    this.#guards.push(...checkOf(guard, guard.codec ?? this.#deps.codec))
+    const conditions = checkOf(guard, guard.codec ?? this.#deps.codec)
+    this.#guardValues.add(conditions)
+    this.#guards.push(...conditions)
   }
 
   /** What a layer on top of transactions, such as tables, needs beyond the public interface. */

@@ -29,7 +29,7 @@ const END = '\0'
 const TOP: readonly number[] = []
 
 /** Deepest nesting of tuples; also stops at a tuple that contains itself. */
-const DEPTH_MAX = 32
+export const TUPLE_DEPTH_MAX = 32
 
 /** Returns a binary string, '' for the empty tuple. */
 export function encodeTuple(tuple: readonly TupleElement[]): string {
@@ -99,7 +99,7 @@ function encodeElement(element: unknown, tuple: readonly unknown[], index: numbe
 }
 
 function encodeNested(tuple: readonly unknown[], path: readonly number[]): string {
-  if (path.length > DEPTH_MAX) throw invalidElement(`nested more than ${DEPTH_MAX} deep`, path)
+  if (path.length > TUPLE_DEPTH_MAX) throw invalidElement(`nested more than ${TUPLE_DEPTH_MAX} deep`, path)
   let bytes = '\xa0'
   for (let index = 0; index < tuple.length; index += 1) bytes += encodeElement(tuple[index], tuple, index, path)
   return bytes + END
@@ -136,7 +136,7 @@ function decodeElement(bytes: string, offset: number, depth: number): { element:
 }
 
 function decodeNested(bytes: string, from: number, depth: number): { element: TupleElement[]; end: number } {
-  if (depth > DEPTH_MAX) throw malformed(`it is nested more than ${DEPTH_MAX} deep`)
+  if (depth > TUPLE_DEPTH_MAX) throw malformed(`it is nested more than ${TUPLE_DEPTH_MAX} deep`)
   const elements: TupleElement[] = []
   for (let offset = from; offset < bytes.length;) {
     if (bytes[offset] === END) return { element: elements, end: offset + 1 }

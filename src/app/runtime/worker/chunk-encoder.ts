@@ -1,11 +1,14 @@
 import { HoldfastError } from '../../../common/base/errors.js'
-import { appLimits } from '../../model/entity/limits.js'
-import { encodeChecked } from '../../model/entity/values/values.js'
+import { encodeWithin, type SizeLimit } from '../../model/entity/values/values.js'
 
 const CHUNK_BYTES_MAX = 64 * 1024
 const ATTEMPT_BYTES_MAX = 16 * 1024 * 1024
-/** Turns off the size check of `encodeChecked`, because a chunk has its own limit and error message. */
-const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
+const CHUNK_LIMIT: SizeLimit = {
+  // This includes the header of the array in which a chunk is encoded.
+  bytesMax: CHUNK_BYTES_MAX + 1,
+  tooLarge: (size) =>
+    new HoldfastError('TOO_LARGE', `the chunk takes ${size}; expected at most ${CHUNK_BYTES_MAX}: split it`),
+}
 /** How many causes of an error are searched. A chain of causes can be circular. */
 const CAUSES_MAX = 10
 
@@ -48,11 +51,7 @@ export class ChunkEncoder {
   #encode(chunk: unknown): Uint8Array {
     // Readers decode chunks as members of an array, so the chunk is encoded in one. The array's one-byte header is
     // dropped.
-    const bytes = encodeChecked('the chunk', [chunk], UNBOUNDED).subarray(1)
-    if (bytes.length > CHUNK_BYTES_MAX) {
-      const problem = `the chunk takes ${bytes.length} bytes; expected at most ${CHUNK_BYTES_MAX}`
-      throw new HoldfastError('TOO_LARGE', `${problem}: split it`)
-    }
+    const bytes = encodeWithin('the chunk', [chunk], CHUNK_LIMIT).subarray(1)
     if (this.bytes + bytes.length > ATTEMPT_BYTES_MAX) {
       const problem = `the output of this attempt would exceed ${ATTEMPT_BYTES_MAX} bytes`
       throw new HoldfastError('TOO_LARGE', `${problem}; write less, or divide the work into several steps`)

@@ -1,6 +1,6 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
-import { decode, encodeStrictly } from '../../model/entity/values/values.js'
+import { decode, encodeWithin } from '../../model/entity/values/values.js'
 import { sizeOf } from '../../model/workflow/state/sizes.js'
 import type { Progress } from '../../model/workflow/state/step.js'
 
@@ -62,11 +62,7 @@ export class Heartbeats {
 
 /** @throws HoldfastError `TOO_LARGE` or `INVALID_ARGUMENT` if the value cannot be a checkpoint. */
 export function encodeProgress(value: unknown): Uint8Array {
-  const encoded = encodeStrictly(value)
-  if (encoded.length > PROGRESS_BYTES_MAX)
-    throw new HoldfastError(
-      'TOO_LARGE',
-      `the progress takes ${encoded.length} bytes; expected at most ${PROGRESS_BYTES_MAX}`,
-    )
-  return encoded
+  const tooLarge = (size: string) =>
+    new HoldfastError('TOO_LARGE', `the progress takes ${size}; expected at most ${PROGRESS_BYTES_MAX}`)
+  return encodeWithin('the progress', value, { bytesMax: PROGRESS_BYTES_MAX, tooLarge })
 }

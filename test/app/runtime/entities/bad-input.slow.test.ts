@@ -12,7 +12,7 @@ describe('a command that has emitted an event', () => {
     ['rejects', /^LATE/],
     ['waits', /^COMMAND_FAILED: .*returned a promise; it must be synchronous/],
     ['replies with a WeakMap', /^COMMAND_FAILED: .*the reply can't be stored: .*class WeakMap.*use plain objects/],
-    ['replies too much', /^TOO_LARGE: .*the reply would take 1000012 bytes; expected at most 921600/],
+    ['replies too much', /^TOO_LARGE: .*the reply would take 10000\d\d bytes or more; expected at most 921600/],
   ] as const)('and then %s is rolled back without affecting adjacent calls', (how, expected) =>
     scenario({}, async ({ app }) => {
       const list = app.entity(List, 'a')

@@ -133,7 +133,7 @@ const CASES: readonly Case[] = [
   [
     'a command of 930 kB',
     { to: 'inbox', name: 'take', args: [kB(930)] },
-    /would take \d+ bytes; expected at most 921600/,
+    /would take \d+ bytes or more; expected at most 921600/,
     { workflow: OVER_256_KIB.workflow },
   ],
   ['a command for a long id', { to: 'inbox', id: LONG_ID, name: 'take', args: [1] }, /1 to 256 characters/],

@@ -11,7 +11,8 @@ import { expectStorablePart, formatPath, isDate, isMap, isSet } from '../../../.
 import { isBytes } from '../../../../common/base/bytes.js'
 import { DeltaBuilder, type ReducerTrace, UNCHANGED } from '../delta/builder.js'
 import { valueAt } from '../delta/undo-log.js'
-import { cloneValue, encode } from '../values/values.js'
+import { appLimits } from '../limits.js'
+import { cloneValue, encode, encodeIfFits } from '../values/values.js'
 import { type Contents, hasContents, restoreContents } from './contents.js'
 import { type DraftAccess, DraftArray } from './draft-array.js'
 import { DraftNode } from './draft-node.js'
@@ -59,7 +60,10 @@ export function reduce(
     draft.close()
   }
   const delta = new DeltaBuilder(draft, cost).between(state, state)
-  return delta === UNCHANGED ? null : encode(delta)
+  if (delta === UNCHANGED) return null
+  // A delta that exceeds a row is never stored or applied: its commit gets a snapshot, and copies of the state are made
+  // anew. So any other value of that size can stand in for it.
+  return encodeIfFits(delta, appLimits.rowBytesMax) ?? encode(new Uint8Array(appLimits.rowBytesMax))
 }
 
 /** A date or byte array of the state that a reducer has read: where it was, and a copy from that moment. */

@@ -3,10 +3,17 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../definition.js'
 import { freeze, lend } from '../isolation/freeze.js'
 import { validate } from '../values/schema.js'
-import { decode, encodeStrictly } from '../values/values.js'
+import { decode, encodeWithin, type SizeLimit } from '../values/values.js'
 
 /** The maximum encoded size of a caller's input. */
 export const INPUT_BYTES_MAX = 1_024
+const INPUT_LIMIT: SizeLimit = {
+  bytesMax: INPUT_BYTES_MAX,
+  tooLarge(size) {
+    const advice = `expected at most ${INPUT_BYTES_MAX}: send larger values with a command`
+    return new HoldfastError('TOO_LARGE', `the input takes ${size}; ${advice}`)
+  },
+}
 
 /**
  * Checks an input, and encodes it as it was sent, because its entity's host applies the schema again.
@@ -14,11 +21,7 @@ export const INPUT_BYTES_MAX = 1_024
  * @throws HoldfastError `INVALID_ARGUMENT` if the type's schema refuses it, or `TOO_LARGE`.
  */
 export function encodeInput(definition: EntityDefinition, value: unknown): Uint8Array {
-  const bytes = encodeStrictly(value)
-  if (bytes.length > INPUT_BYTES_MAX) {
-    const advice = `expected at most ${INPUT_BYTES_MAX}: send larger values with a command`
-    throw new HoldfastError('TOO_LARGE', `the input takes ${bytes.length} bytes; ${advice}`)
-  }
+  const bytes = encodeWithin('the input', value, INPUT_LIMIT)
   parseInput(definition, bytes)
   return bytes.slice()
 }

@@ -12,13 +12,27 @@ import { isObject } from '../isolation/state-proxy.js'
 import type { EntityMachine, Transition } from '../machine.js'
 import { checkpointRow, type EntityKey, liveOriginRow, type RowWrite } from '../rows.js'
 import { applyBackfills } from '../state/fields.js'
-import { cloneValue, encode, encodeStrictly, expectSynchronous } from '../values/values.js'
+import {
+  cloneValue,
+  encode,
+  encodeStrictly,
+  encodeWithin,
+  expectSynchronous,
+  type SizeLimit,
+} from '../values/values.js'
 import { migrateCheckpoint, migrateOrigin } from './migrations.js'
 import { addNewFields, findNaN } from './new-fields.js'
 import type { Checkpoint, LiveOrigin, StoredLiveState } from './types.js'
 import { WorkingCopy } from './working-copy.js'
 
 export const LIVE_STATE_BYTES_MAX = 256 * 1024
+const LIVE_STATE_LIMIT: SizeLimit = {
+  bytesMax: LIVE_STATE_BYTES_MAX,
+  tooLarge(size) {
+    const advice = `expected at most ${LIVE_STATE_BYTES_MAX}: keep what rarely changes in the durable state`
+    return new HoldfastError('TOO_LARGE', `the live state would take ${size}; ${advice}`)
+  },
+}
 
 /** The state on which ticks begin, and the row of its origin if that is new. */
 interface Start {
@@ -157,18 +171,17 @@ export class LiveState {
     working.hasNaN = false
     const next = freeze(working.root, this.value)
     // Encoding is slow, so it is skipped unless the state has changed and its estimated size is above the limit.
-    const bytes = next !== this.value && working.bytesMax > LIVE_STATE_BYTES_MAX ? encode(next).length : 0
-    if (bytes <= LIVE_STATE_BYTES_MAX) return next
-    const advice = `expected at most ${LIVE_STATE_BYTES_MAX}: keep what rarely changes in the durable state`
-    throw new HoldfastError('TOO_LARGE', `the live state would take ${bytes} bytes; ${advice}`)
+    const mayBeTooLarge = next !== this.value && working.bytesMax > LIVE_STATE_BYTES_MAX
+    if (mayBeTooLarge) encodeWithin('the live state', next, LIVE_STATE_LIMIT, encode)
+    return next
   }
 }
 
 /** An origin that cannot be stored is deleted, and new fields of this live state are then not found. */
 function encodeOrigin({ key, limits }: EntityMachine, durableState: unknown, initialState: unknown): RowWrite {
   try {
-    const value = encodeStrictly({ durableState, initialState } satisfies LiveOrigin).slice()
-    return liveOriginRow(key, value.length <= limits.rowBytesMax ? value : null)
+    const value = encodeStrictly({ durableState, initialState } satisfies LiveOrigin, limits.rowBytesMax)
+    return liveOriginRow(key, value.slice())
   } catch {
     return liveOriginRow(key, null)
   }

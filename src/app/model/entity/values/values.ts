@@ -1,5 +1,6 @@
 /** Encodes, decodes and copies the values that an app stores or sends. The encoding is MessagePack. */
 
+import { ENCODED_BYTES_MAX, ValueTooLargeError } from '../../../../client/data/value-size.js'
 import { decodeValue, encodeTrusted, encodeValue } from '../../../../client/data/values.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { AppLimits } from '../limits.js'
@@ -10,10 +11,10 @@ export const encode = encodeTrusted
 /**
  * Encodes a value as MessagePack.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if decoding would not return the same value.
+ * @throws HoldfastError `INVALID_ARGUMENT` if decoding would not return the same value, or `TOO_LARGE`.
  */
-export function encodeStrictly(value: unknown): Uint8Array {
-  return encodeValue(value, 'msgpack')
+export function encodeStrictly(value: unknown, bytesMax = ENCODED_BYTES_MAX): Uint8Array {
+  return encodeValue(value, 'msgpack', bytesMax)
 }
 
 export function decode<T>(bytes: Uint8Array): T {
@@ -54,17 +55,46 @@ export function encodeChecked(
   encoder = encodeStrictly,
   exemptBytes = 0,
 ): Uint8Array {
-  let bytes: Uint8Array
   try {
-    bytes = encoder(value)
+    return encoder(value, limits.rowBytesMax + exemptBytes)
   } catch (error) {
-    if (!(error instanceof HoldfastError)) throw error
-    const advice = 'use plain objects, arrays, maps, sets, strings, numbers, dates and bytes'
-    throw new HoldfastError(error.code, `${what} can't be stored: ${error.message}; ${advice}`)
+    if (!(error instanceof ValueTooLargeError)) throw notStorable(what, error)
+    limits.onHit('rowBytesMax')
+    const advice = `expected at most ${limits.rowBytesMax}: keep less in it, or spread it over several entities`
+    throw new HoldfastError('TOO_LARGE', `${what} would take ${error.size}; ${advice}`)
   }
-  if (!limits.exceeds('rowBytesMax', bytes.length - exemptBytes)) return bytes
-  const advice = `expected at most ${limits.rowBytesMax}: keep less in it, or spread it over several entities`
-  throw new HoldfastError('TOO_LARGE', `${what} would take ${bytes.length} bytes; ${advice}`)
+}
+
+/** The limit of one kind of value. */
+export interface SizeLimit {
+  readonly bytesMax: number
+  /** Returns the error for a larger value. `size` is a text such as `70 bytes`. */
+  tooLarge(size: string): Error
+}
+
+/** Like `encodeChecked`, for a value with a limit of its own. */
+export function encodeWithin(what: string, value: unknown, limit: SizeLimit, encoder = encodeStrictly): Uint8Array {
+  try {
+    return encoder(value, limit.bytesMax)
+  } catch (error) {
+    throw error instanceof ValueTooLargeError ? limit.tooLarge(error.size) : notStorable(what, error)
+  }
+}
+
+function notStorable(what: string, error: unknown): unknown {
+  if (!(error instanceof HoldfastError)) return error
+  const advice = 'use plain objects, arrays, maps, sets, strings, numbers, dates and bytes'
+  return new HoldfastError(error.code, `${what} can't be stored: ${error.message}; ${advice}`)
+}
+
+/** Like `encode`, but returns null for a value of more than `bytesMax`. */
+export function encodeIfFits(value: unknown, bytesMax: number): Uint8Array | null {
+  try {
+    return encode(value, bytesMax)
+  } catch (error) {
+    if (error instanceof ValueTooLargeError) return null
+    throw error
+  }
 }
 
 /** Returns the result of a user's function, or throws `COMMAND_FAILED` if the result is a promise. */

@@ -4,7 +4,7 @@
  */
 
 import { invalidArgument } from '../../../../common/base/arguments.js'
-import { encode } from '../../entity/values/values.js'
+import { encodeIfFits } from '../../entity/values/values.js'
 import type { Labels } from './types.js'
 
 /** Each label has an index entry, whose key holds all labels of the run. */
@@ -28,7 +28,7 @@ export function expectLabels(labels: unknown): asserts labels is Labels | undefi
       throw invalidArgument(`the label ${name}`, value, 'a non-empty string without control characters')
   }
   const { count, bytes } = LABELS_MAX
-  if (entries.length > count || encode(labels).length > bytes)
+  if (entries.length > count || encodeIfFits(labels, bytes) === null)
     throw invalidArgument('labels', labels, `at most ${count} labels and ${bytes} bytes, including inherited ones`)
 }
 

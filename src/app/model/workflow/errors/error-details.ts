@@ -65,8 +65,7 @@ export class ErrorDetailsRecorder {
   /** Returns null if the value cannot be stored, or is too large. */
   #copyIfFits<T>(value: T): { value: T } | null {
     try {
-      const bytes = encodeStrictly(value)
-      if (bytes.length > this.#fieldBytesLeft) return null
+      const bytes = encodeStrictly(value, this.#fieldBytesLeft)
       const copy = withoutSecrets(decode(bytes)) as T
       this.#fieldBytesLeft -= bytes.length
       return { value: copy }

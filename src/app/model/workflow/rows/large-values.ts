@@ -16,8 +16,7 @@
 import { encodeLargeValue } from '../../../../client/data/values.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { ValidationError } from '../../../../common/base/schema.js'
-import { appLimits } from '../../entity/limits.js'
-import { decode, encodeChecked } from '../../entity/values/values.js'
+import { decode, encodeWithin } from '../../entity/values/values.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -131,22 +130,21 @@ export function itemAt(list: unknown, item: number): unknown {
   return { $largeValue: { ...list.$largeValue, item } }
 }
 
-/** Turns off the limit on the size of a row, because `encodeRunValue` checks its own limit. */
-const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
-
 /**
  * Encodes a value that user code has produced for a run. `what` names it in errors.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if it cannot be stored, or `TOO_LARGE`.
  */
 export function encodeRunValue(what: string, value: unknown, bytesMax = LARGE_VALUE_BYTES_MAX): Uint8Array {
+  const tooLarge = (size: string) => exceedsLimit(what, size, bytesMax)
+  return encodeWithin(what, value, { bytesMax, tooLarge }, encodeLargeOrUndefined)
+}
+
+function encodeLargeOrUndefined(value: unknown, bytesMax?: number): Uint8Array {
+  if (value !== undefined) return encodeLargeValue(value, 'msgpack', bytesMax)
   // The encoder accepts undefined only inside another value, so wrap it in an array, and drop the array's one-byte
   // header.
-  const encoder = (given: unknown) =>
-    given === undefined ? encodeLargeValue([given], 'msgpack').subarray(1) : encodeLargeValue(given, 'msgpack')
-  const bytes = encodeChecked(what, value, UNBOUNDED, encoder)
-  if (bytes.length > bytesMax) throw exceedsLimit(what, bytes.length, bytesMax)
-  return bytes
+  return encodeLargeValue([value], 'msgpack').subarray(1)
 }
 
 /** Deep-copies a value that a run has stored, or that `encodeRunValue` has accepted. */
@@ -154,9 +152,11 @@ export function cloneRunValue<T>(value: T): T {
   return typeof value === 'object' ? decode(encodeRunValue('the value', value, COLLECTED_BYTES_MAX)) : value
 }
 
-export function exceedsLimit(what: string, bytes: number, bytesMax: number): HoldfastError {
+/** `size` is a number of bytes, or the text from a `SizeLimit`. */
+export function exceedsLimit(what: string, size: number | string, bytesMax: number): HoldfastError {
+  const taken = typeof size === 'number' ? `${size} bytes` : size
   const advice = 'keep it in a bucket (db.bucket) or elsewhere, and pass its key'
-  return new HoldfastError('TOO_LARGE', `${what} takes ${bytes} bytes, but the limit is ${bytesMax}; ${advice}`)
+  return new HoldfastError('TOO_LARGE', `${what} takes ${taken}, but the limit is ${bytesMax}; ${advice}`)
 }
 
 /** Describes a reference for a person, without loading it. */

@@ -5,15 +5,12 @@
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
-import { appLimits } from '../../entity/limits.js'
-import { encode, encodeChecked } from '../../entity/values/values.js'
+import { encode, encodeWithin } from '../../entity/values/values.js'
+import { COLLECTED_BYTES_MAX } from '../rows/large-values.js'
 import { type RunState, VALUES_BYTES_MAX } from './run.js'
 import { hasCompensation, heldBytesOf } from './status.js'
 import type { StepState } from './step.js'
 import { indexOf } from './step-index.js'
-
-/** Turns off the encoder's own size check, so that `sizeOf` can report the run's limit instead. */
-const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
 
 /**
  * Returns how many bytes a value counts toward the run's size limit. The value must already be known to be storable.
@@ -21,15 +18,14 @@ const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
  * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
  */
 export function sizeOf(what: string, value: unknown): number {
-  const bytes = storedBytesOf(what, value)
-  if (bytes > VALUES_BYTES_MAX) throw tooLarge(what, bytes, VALUES_BYTES_MAX)
-  return bytes
+  return storedBytesOf(what, value, VALUES_BYTES_MAX)
 }
 
-/** Like `sizeOf`, but accepts any size. */
-export function storedBytesOf(what: string, value: unknown): number {
+/** Like `sizeOf`, for a value that the caller has bounded, and compares with a limit of its own. */
+export function storedBytesOf(what: string, value: unknown, bytesMax = COLLECTED_BYTES_MAX): number {
+  const limit = { bytesMax, tooLarge: (size: string) => tooLarge(what, size, VALUES_BYTES_MAX) }
   // Nest the value as deeply as any row will, so that a depth error surfaces here and not when the row is encoded.
-  return encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED, encode).length
+  return encodeWithin(what, [[[[[[value]]]]]], limit, encode).length
 }
 
 /**
@@ -56,10 +52,12 @@ export function availableBytesOf(run: RunState): number {
   return VALUES_BYTES_MAX - run.bytes - (run.function?.ending?.bytes ?? 0) - indexOf(run).total('bytes')
 }
 
-export function tooLarge(what: string, bytes: number, availableBytes: number): HoldfastError {
+/** `size` is a number of bytes, or the text from a `SizeLimit`. */
+export function tooLarge(what: string, size: number | string, availableBytes: number): HoldfastError {
+  const taken = typeof size === 'number' ? `${size} bytes` : size
   const advice = 'keep large data in the store or elsewhere, and pass its key'
   return new HoldfastError(
     'TOO_LARGE',
-    `${what} takes ${bytes} bytes, but only ${availableBytes} are available in this run; ${advice}`,
+    `${what} takes ${taken}, but only ${availableBytes} are available in this run; ${advice}`,
   )
 }

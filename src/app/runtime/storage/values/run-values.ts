@@ -12,7 +12,6 @@ import { NonRetryableError } from '../../../model/workflow/api/task.js'
 import { type EncodedResult, encodedResultOf } from '../../../model/workflow/effects/results.js'
 import {
   encodeRunValue,
-  exceedsLimit,
   INLINE_BYTES_MAX,
   isLargeValue,
   LARGE_VALUE_BYTES_MAX,
@@ -71,9 +70,8 @@ export function toEncodedResult(
 ): EncodedResult & { readonly pending?: PendingValue } {
   // One encoding validates the value, measures it and gives its bytes. Each wrapping array adds one byte in front, so
   // cutting off that many bytes leaves the value alone, and cutting off one less leaves `[value]`.
-  const nested = encodeNested(what, value)
+  const nested = encodeNested(what, value, bytesMax)
   const bytes = nested.subarray(NESTING_LEVELS)
-  if (bytes.length > bytesMax) throw exceedsLimit(what, bytes.length, bytesMax)
   const isScalar = typeof value !== 'object' && typeof value !== 'string'
   // User data that looks like a reference goes into the bucket even if it is small. Inline, it would be mistaken for
   // one.
@@ -199,15 +197,15 @@ function isLargeOutcome(argument: unknown): argument is { status: 'completed'; v
   return status === 'completed' && isLargeValue(value) && Object.keys(argument as object).length === 2
 }
 
-function encodeNested(what: string, value: unknown): Uint8Array {
+function encodeNested(what: string, value: unknown, bytesMax: number): Uint8Array {
   const nested = [[[[[[value]]]]]]
   // These need no validation, which would cost more than their encoding.
   if (value === undefined || typeof value === 'number' || typeof value === 'boolean') return encode(nested)
   try {
-    return encodeRunValue(what, nested, Number.POSITIVE_INFINITY)
+    return encodeRunValue(what, nested, bytesMax + NESTING_LEVELS)
   } catch (error) {
-    // Unless the depth is the problem, this throws the same error with a path that leaves out the added levels.
-    encodeRunValue(what, value, Number.POSITIVE_INFINITY)
+    // Unless the depth is the problem, this throws the same error with a path and a size that leave out the added levels.
+    encodeRunValue(what, value, bytesMax)
     throw error
   }
 }
