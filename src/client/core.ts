@@ -7,6 +7,7 @@ import type { Key, NodeId, RangeId, Version } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
 import type { Clock, Random } from '../common/base/ports.js'
 import { compareEnds } from '../common/base/span.js'
+import { versionMs } from '../common/base/version.js'
 import { keyToHex } from '../common/protocol/checks.js'
 import { type ConfigureBody, configure } from '../common/protocol/configure.js'
 import type { PlacementBody, PlacementReplyBody } from '../common/protocol/placement.js'
@@ -158,6 +159,12 @@ export class ClientCore {
   /** The highest version in any reply: at or above everything that this client wrote or read. */
   get seen(): Version {
     return this.#dispatcher.seen
+  }
+
+  /** Estimates the time by the cluster's clock. It sends nothing, but waits for a connection. */
+  async clusterTimeMs(call: CoreCallOptions): Promise<number> {
+    await this.ready(call)
+    return Math.max(this.#dispatcher.clusterTime.nowMs(), versionMs(this.seen))
   }
 
   /** The number of the latest call. See `CoreCallOptions.orderedAfter`. */

@@ -19,6 +19,7 @@ import type {
   GetBody,
 } from '../calls/call.js'
 import { CallTracker } from '../calls/call-tracker.js'
+import { ClusterTime } from '../calls/cluster-time.js'
 import { deadlineError } from '../calls/deadline-error.js'
 import { requestOf } from '../calls/requests.js'
 import { decideRetry, shouldAvoidNode } from '../calls/retry-policy.js'
@@ -78,6 +79,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   readonly #checkCall: ClientCoreOptions['checkCall']
   #unflushed: NodeLink[] = []
   readonly #unblocked: Call[] = []
+  readonly clusterTime: ClusterTime
   #lastHello: ServerHello | null = null
   #leaderlessLookupAtMs = 0
 
@@ -90,6 +92,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     this.#clock = clock
     this.#random = random
     this.wheel = new HashedTimerWheel(clock)
+    this.clusterTime = new ClusterTime(clock)
     this.#calls = new CallTracker({
       limits,
       clock,
@@ -331,6 +334,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
       this.#calls.failAll(error, ({ body }) => 'link' in body && body.link === link)
     }
     this.#calls.see(hello.version)
+    this.clusterTime.set(this.seen)
     this.#lastHello = hello
     this.#discovery.scheduleRefresh()
     this.#calls.onHello({ kind: 'hello', hello })
@@ -339,6 +343,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
 
   onReply(attempt: Attempt, reply: Reply): void {
     const { call, link } = attempt
+    if (reply.kind === 'written' && reply.version > this.seen) this.clusterTime.set(reply.version)
     this.#calls.see(reply.version)
     if (reply.kind === 'routes') this.#links.learn(reply.nodes)
     if (reply.kind === 'routes') this.#learnRoutes(reply.routes, link)

@@ -31,7 +31,7 @@ import { type CoveredPage, ReadSet } from './read-set.js'
 import { ReservationKeeper } from './reservation-keeper.js'
 import { RowReader } from './row-reader.js'
 import type { Guard, Transaction, TransactionWriteOptions } from './types.js'
-import { rowAfter, WriteBuffer } from './write-buffer.js'
+import { expires, rowAfter, WriteBuffer } from './write-buffer.js'
 
 /** Every fetched row can cause a conflict, even if the caller leaves the loop before it. So pages start small. */
 const FIRST_PAGE_ROWS = 100
@@ -104,7 +104,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
       expectNoExtraArguments('tx.expire', extra, 'pass a condition to tx.check')
       const { key: stored, ttlMs, expiresAt } = expireWrite(key, ttl)
       const earlier = this.#writes.get(stored)
-      const [row] = await this.getRows([stored])
+      const [row] = await this.getRows([stored], false)
       if (this.#writes.get(stored) !== earlier) {
         const message = `${formatKey(stored)} was written while its TTL was being changed; await expire first`
         throw new HoldfastError('INVALID_ARGUMENT', message)
@@ -123,7 +123,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
       this.#deleting.add(scan)
       const keys: Key[] = []
       try {
-        for await (const rows of this.scanRows(scan)) keys.push(...rows.map(({ key }) => key))
+        for await (const rows of this.#scanRows(scan, false)) keys.push(...rows.map(({ key }) => key))
       } catch (error) {
         if ((error as HoldfastError).code !== 'TOO_LARGE') throw error
         const problem = `tx.deleteRange exceeds the ${SCANNED_ROWS_MAX} rows that a transaction can scan`
@@ -198,18 +198,33 @@ export class TransactionAttempt extends RowReader implements Transaction {
     if (!this.#hasWritten) this.#reservations.release()
   }
 
-  protected override async getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]> {
+  protected override async getRows(keys: readonly Key[], showsDeadlines: boolean): Promise<readonly (Row | null)[]> {
     if (this.#deleting.size > 0) for (const key of keys) this.#checkNotDeleting(keySpan(key))
     const own = keys.map((key) => this.#writes.get(key))
     const needed = keys.filter((_, index) => own[index] === undefined || own[index].kind === 'increment')
     const stored = await this.#track(() => this.reads.get(needed))
-    return keys.map((key, index) => rowAfter(own[index], stored.get(key) ?? null))
+    const shown = showsDeadlines && own.some(expires) ? await this.#withDeadlines(own) : own
+    return keys.map((key, index) => rowAfter(shown[index], stored.get(key) ?? null))
   }
 
-  protected override async *scanRows(scan: RowScan): AsyncIterable<readonly Row[]> {
+  /**
+   * A TTL begins at the commit, whose time is not known yet. To read exactly what it will commit, the transaction lets
+   * the TTL of a write begin when it first shows that write's deadline.
+   */
+  async #withDeadlines<Own extends ValueWrite | undefined>(own: readonly Own[]): Promise<Own[]> {
+    const nowMs = await this.#track(() => this.#deps.core.clusterTimeMs(this.#deps.callOptions()))
+    return own.map((write) => write && (this.#writes.fixDeadline(write, nowMs) as Own))
+  }
+
+  protected override scanRows(scan: RowScan): AsyncIterable<readonly Row[]> {
+    return this.#scanRows(scan, true)
+  }
+
+  async *#scanRows(scan: RowScan, showsDeadlines: boolean): AsyncIterable<readonly Row[]> {
     this.#checkNotDeleting(scan)
     // Later writes are not shown, so that a loop that inserts keys ahead of itself still ends.
-    const own = this.#writes.all.filter(({ key }) => contains(scan, key))
+    const written = this.#writes.all.filter(({ key }) => contains(scan, key))
+    const own = showsDeadlines && written.some(expires) ? await this.#withDeadlines(written) : written
     const keysOnly = scan.keysOnly && own.every(({ kind }) => kind !== 'increment')
     const { reverse } = scan
     const unread: Span[] = reverse ? visibleSpans(scan).toReversed() : [...visibleSpans(scan)]
@@ -238,7 +253,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
   protected override countRows(scan: RowScan): Promise<number> {
     return this.#track(async () => {
       let count = 0
-      for await (const rows of this.scanRows(scan)) count += rows.length
+      for await (const rows of this.#scanRows(scan, false)) count += rows.length
       return count
     })
   }

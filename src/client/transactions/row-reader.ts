@@ -11,7 +11,8 @@ import type { Reader } from './types.js'
 
 /** Validates, encodes and decodes the reads of a snapshot or a transaction. Subclasses supply the stored rows. */
 export abstract class RowReader implements Reader {
-  protected abstract getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]>
+  /** `showsDeadlines` says whether the caller gets to see each row's `expiresAt`. */
+  protected abstract getRows(keys: readonly Key[], showsDeadlines: boolean): Promise<readonly (Row | null)[]>
   protected abstract scanRows(scan: RowScan): AsyncIterable<readonly Row[]>
   protected abstract countRows(scan: RowScan): Promise<number>
 
@@ -20,7 +21,8 @@ export abstract class RowReader implements Reader {
   }
 
   getEntry<T>(key: KeyInput, options: RawOptions = {}): Promise<Entry<T> | undefined> {
-    return awaitedLater(this.#rows([key], options).then(([row]) => (row ? entryOf<T>(row, options) : undefined)))
+    const rows = this.#rows([key], options, { showsDeadlines: true })
+    return awaitedLater(rows.then(([row]) => (row ? entryOf<T>(row, options) : undefined)))
   }
 
   getMany<T>(keys: readonly KeyInput[], options: RawOptions = {}): Promise<(T | undefined)[]> {
@@ -46,10 +48,14 @@ export abstract class RowReader implements Reader {
     return awaitedLater(read())
   }
 
-  async #rows(keys: readonly KeyInput[], options: RawOptions): Promise<readonly (Row | null)[]> {
+  async #rows(
+    keys: readonly KeyInput[],
+    options: RawOptions,
+    { showsDeadlines = false } = {},
+  ): Promise<readonly (Row | null)[]> {
     expectArgument('keys', keys, 'an array')
     checkOptions('a get in a transaction or snapshot', options)
-    return this.getRows(keys.map(encodeKey))
+    return this.getRows(keys.map(encodeKey), showsDeadlines)
   }
 
   #openScan(query: ScanQuery, extra: readonly unknown[]): FetchRows {

@@ -60,7 +60,8 @@ export interface TransactionWriteOptions extends TtlOptions {
 
 /**
  * One attempt of {@link Holdfast.transaction}. Writes are buffered until the callback returns, so they need no `await`.
- * A read sees the writes that were made before it began, with version 0.
+ * A read sees the writes that were made before it began, with version 0, and with the `expiresAt` that they will have. A
+ * TTL counts from the commit, or from the first `getEntry` or scan that covers its write.
  */
 export interface Transaction extends Reader {
   /** The number of this attempt, starting at 1. */

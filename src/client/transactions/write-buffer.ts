@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../common/base/arguments.js'
+import { DURATION_MS_MAX } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import { type Key, NO_VERSION } from '../../common/base/ids.js'
@@ -6,7 +7,7 @@ import type { Limits } from '../../common/base/limits.js'
 import { chargedBytes, describeExcess } from '../../common/protocol/batch-size.js'
 import { encodeInteger, sumOf } from '../../common/protocol/integers.js'
 import type { Row } from '../../common/protocol/rows.js'
-import { type Increment, type ValueWrite, writeKind } from '../../common/protocol/writes.js'
+import { type Increment, ttlOf, type ValueWrite, writeKind } from '../../common/protocol/writes.js'
 
 type Value = Pick<Row, 'codec' | 'value'>
 
@@ -14,6 +15,8 @@ type Value = Pick<Row, 'codec' | 'value'>
 export class WriteBuffer {
   readonly #limits: Limits
   readonly #writes = new Map<Key, ValueWrite>()
+  /** When the TTL of a key's write begins, if the transaction has read its deadline. Otherwise it begins at the commit. */
+  readonly #ttlStartsMs = new Map<Key, number>()
   #bytes = 0
 
   constructor(limits: Limits) {
@@ -22,7 +25,12 @@ export class WriteBuffer {
 
   /** The writes, in the order in which their keys were first written. */
   get all(): ValueWrite[] {
-    return [...this.#writes.values()]
+    return Array.from(this.#writes.values(), (write) => withDeadline(write, this.#ttlStartsMs.get(write.key)))
+  }
+
+  /** Returns a buffered write with the deadline that it will be committed with. Its TTL begins now, unless it has begun. */
+  fixDeadline(write: ValueWrite, nowMs: number): ValueWrite {
+    return expires(write) ? withDeadline(write, this.#ttlStartsMs.getOrInsert(write.key, nowMs)) : write
   }
 
   get(key: Key): ValueWrite | undefined {
@@ -40,6 +48,8 @@ export class WriteBuffer {
       throw new HoldfastError('TOO_LARGE', `a transaction writes ${count} keys with ${excess}; divide it into several`)
     }
     for (const write of combined) this.#writes.set(write.key, write)
+    // An increment keeps the TTL of an earlier write, and any other write replaces it.
+    for (const { kind, key } of writes) if (kind !== 'increment') this.#ttlStartsMs.delete(key)
     this.#bytes = bytes
   }
 }
@@ -49,9 +59,20 @@ export function rowAfter(write: ValueWrite | undefined, stored: Row | null): Row
   if (write === undefined) return stored && { ...stored, value: unshared(stored.value) }
   if (write.kind === 'delete') return null
   const { codec, value } = write.kind === 'put' ? write : incremented(write, stored)
-  // An increment keeps the stored deadline. That of a new TTL is not known before the commit.
-  const expiresAt = write.kind === 'increment' ? stored?.expiresAt : undefined
+  // An increment sets a deadline only if it creates the key.
+  const { expiresAt } = write.kind === 'increment' ? (stored ?? write) : write
   return { key: write.key, version: NO_VERSION, codec, value: unshared(value), expiresAt }
+}
+
+export function expires(write: ValueWrite | undefined): boolean {
+  return write !== undefined && ttlOf(write) !== undefined
+}
+
+function withDeadline(write: ValueWrite, startMs: number | undefined): ValueWrite {
+  if (startMs === undefined || write.kind === 'delete' || !expires(write)) return write
+  // A node would move a Date that is too far ahead to the same limit.
+  const expiresAt = Math.min(write.expiresAt ?? startMs + write.ttlMs!, startMs + DURATION_MS_MAX)
+  return { ...write, ttlMs: undefined, expiresAt }
 }
 
 /** Decoding hands bytes that fill their buffer to the caller, who may change them. It copies all others. */

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import type { Holdfast } from '../../../src/client/index.js'
+import type { Entry, Holdfast, Transaction } from '../../../src/client/index.js'
 import { DATA_SPAN } from '../../../src/common/base/keyspace.js'
 import { LAST_VERSION, versionMs } from '../../../src/common/base/version.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
@@ -17,6 +17,76 @@ async function start(options: Partial<SimClusterOptions> = {}) {
 
 /** Looks at the simulator's model, because a get would itself delete an overdue key. */
 const storedKeys = ({ records }: SimCluster) => [...records.visible(DATA_SPAN, LAST_VERSION).keys()].sort()
+
+describe('a transaction reads the deadline that it commits', () => {
+  const ttl = '1m'
+  const reads: [string, (tx: Transaction, key: string) => Promise<Entry | undefined>][] = [
+    ['getEntry', (tx, key) => tx.getEntry(key)],
+    ['scan', async (tx, prefix) => (await tx.scanPage({ prefix, keysOnly: true })).entries[0]],
+  ]
+
+  it.each<[string, (tx: Transaction, key: string, date: Date) => unknown]>([
+    ['a put with a duration', (tx, key) => tx.put(key, 1, { ttl })],
+    ['a put with a Date', (tx, key, date) => tx.put(key, 1, { ttl: date })],
+    ['a put with the last Date', (tx, key) => tx.put(key, 1, { ttl: new Date(8.64e15) })],
+    ['expire with a duration', (tx, key) => tx.expire(key, ttl)],
+    ['expire with a Date', (tx, key, date) => tx.expire(key, date)],
+    ['an increment that creates the key', (tx, key) => tx.increment(`${key}/new`, 1, { ttl })],
+    ['an increment after a delete', (tx, key) => [tx.delete(key), tx.increment(key, 1, { ttl })]],
+    ['an increment after a put', (tx, key) => [tx.put(key, 1, { ttl }), tx.increment(key)]],
+  ])('after %s, also if it puts that deadline back twice', async (name, write) => {
+    const { cluster, db, sleep } = await start({ nodes: 1 })
+    await cluster.run(async () => {
+      for (const [how, read] of reads) {
+        const { version } = await db.put(how, 0)
+        const key = name.includes('creates') ? `${how}/new` : how
+        const seen = await db.transaction(async (tx) => {
+          await write(tx, how, new Date(versionMs(version as never) + 60_000))
+          const { expiresAt } = (await read(tx, key))!
+          for (let round = 0; round < 2; round++) {
+            await sleep(100)
+            const again = (await read(tx, key))!.expiresAt
+            tx.put(key, round, again === undefined ? {} : { ttl: new Date(again) })
+          }
+          return expiresAt
+        })
+        expect(seen).toBeDefined()
+        expect((await db.getEntry(key))!.expiresAt).toBe(seen)
+      }
+    })
+  })
+
+  it.each<[string, (tx: Transaction) => Promise<unknown>, number]>([
+    ['from the read that shows it', (tx) => tx.getEntry('a'), 55_000],
+    ['from that read, after an increment too', (tx) => tx.getEntry('a').then(() => tx.increment('a')), 55_000],
+    ['from the commit if no read shows it', (tx) => Promise.all([tx.get('a'), tx.count()]), 60_000],
+  ])('and counts a TTL %s, however long the client has been idle', async (_, read, remainingMs) => {
+    const { cluster, db, sleep } = await start({ nodes: 1 })
+    await cluster.run(async () => {
+      await db.put('other', 1)
+      await sleep(20_000)
+      await db.transaction(async (tx) => {
+        tx.put('a', 1, { ttl })
+        await read(tx)
+        await sleep(5_000)
+      })
+      const { expiresAt, version } = (await db.getEntry('a'))!
+      expect(Math.abs(expiresAt! - versionMs(version as never) - remainingMs)).toBeLessThan(100)
+    })
+  })
+
+  it('and reads none where an increment finds a permanent key', async () => {
+    const { cluster, db } = await start({ nodes: 1 })
+    await cluster.run(async () => {
+      await db.put('a', 1)
+      const seen = await db.transaction((tx) => {
+        tx.increment('a', 1, { ttl })
+        return tx.getEntry('a')
+      })
+      expect([seen!.expiresAt, (await db.getEntry('a'))!.expiresAt]).toEqual([undefined, undefined])
+    })
+  })
+})
 
 describe('a Date as a TTL', () => {
   type Use = (db: Holdfast, ttl: Date) => Promise<unknown>
