@@ -7,7 +7,7 @@ import { encodeTuple, type TupleElement } from '../../common/base/tuple.js'
 import type { Put } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
 import { TABLE_KEY_TAG } from '../data/table-keys.js'
-import { encodeValue } from '../data/values.js'
+import { decodeValue, encodeValue } from '../data/values.js'
 import type { IndexDescriptor, TableDescriptor } from './descriptor.js'
 import { formatRowKey } from './errors.js'
 
@@ -166,4 +166,9 @@ function expectNoPromise(what: string, value: unknown): void {
     'INVALID_ARGUMENT',
     `${what} is a promise; schemas and the callback of update() must be synchronous`,
   )
+}
+
+/** Returns the row as it would be read back. */
+export function copyOf(row: AnyRow): AnyRow {
+  return decodeValue(encodeValue(row, CODEC), CODEC) as AnyRow
 }

@@ -4,7 +4,8 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { type Schema, ValidationError } from '../../common/base/schema.js'
 import { mayTransform, partsOf } from '../../common/base/schema-parts.js'
 import { formatRowKey } from './errors.js'
-import type { AnyRow, TableLayout } from './layout.js'
+import { type AnyRow, copyOf, type TableLayout } from './layout.js'
+import { isFields } from './stripped-fields.js'
 
 type Path = readonly (string | number)[]
 
@@ -52,6 +53,26 @@ export function expectNoMissingField(layout: TableLayout, row: AnyRow): void {
   const problem = `the row ${formatRowKey(layout.primaryKeyOf(row))} of table ${layout.name} lacks the field ${missing.join('.')}`
   const advice = 'reads do not apply the schema, so make the field optional, or update all rows before you call migrate'
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+}
+
+/**
+ * Returns what the schema makes of a stored row, or null if it refuses the row. An update may be adding a field that has
+ * become required, so missing fields are taken from its result, `changed`.
+ */
+export function parseStoredRow(
+  layout: TableLayout,
+  { stored, changed }: { stored: AnyRow; changed: AnyRow },
+): AnyRow | null {
+  const parsed = tryParse(layout, copyOf(stored))
+  if (!(parsed instanceof ValidationError)) return parsed
+  const completed = copyOf(stored)
+  for (const { path } of parsed.issues) {
+    const parent = valueAt(completed, path.slice(0, -1))
+    if (isFields(parent) && valueAt(stored, path) === undefined)
+      Reflect.set(parent, path.at(-1)!, valueAt(changed, path))
+  }
+  const again = tryParse(layout, completed)
+  return again instanceof ValidationError ? null : again
 }
 
 /** Whether a transform may have removed the field at `path` from a stored value, as one that renames it does. */

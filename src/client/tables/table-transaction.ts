@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { expectArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
@@ -5,15 +6,15 @@ import { keyValues } from '../../common/base/index-keys.js'
 import { processWide } from '../../common/base/process-wide.js'
 import type { ValueWrite } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
-import { decodeValue, encodeValue } from '../data/values.js'
+import { encodeValue } from '../data/values.js'
 import type { TransactionAttempt, TransactionHooks } from '../transactions/attempt.js'
 import { type IndexDescriptor, indexesInForce, nextPossibleChange } from './descriptor.js'
 import type { DescriptorCache } from './descriptor-cache.js'
 import { formatRowKey, UniqueViolationError } from './errors.js'
 import { bufferChanges, indexChanges, type RowChange } from './index-writes.js'
-import { type AnyRow, CODEC, type DefinedIndex, isSameTuple, type TableLayout, type Tuple } from './layout.js'
+import { type AnyRow, CODEC, copyOf, type DefinedIndex, isSameTuple, type TableLayout, type Tuple } from './layout.js'
 import type { TableState } from './reads.js'
-import { expectRepeatable } from './schema-checks.js'
+import { expectRepeatable, parseStoredRow } from './schema-checks.js'
 import { withUnknownFields } from './unknown-fields.js'
 
 /** The last table write of each attempt. Two definitions of one table share it. */
@@ -74,7 +75,7 @@ export class TableTransaction implements TableState {
         if (changed === undefined) throw invalidArgument("the result of update's callback", changed, 'the new row')
         const parsed = this.#layout.parse(changed)
         expectRepeatable(this.#layout, { changed, parsed })
-        const after = copyOf(withUnknownFields({ stored: before, changed, parsed }) as AnyRow)
+        const after = copyOf(this.#withUnknownFields({ stored: before, changed: changed as AnyRow, parsed }))
         if (!isSameTuple(this.#layout.primaryKeyOf(after), key)) {
           const message = `an update changed the key of the row ${formatRowKey(key)} of table ${this.#layout.name}; delete and insert it instead`
           throw new HoldfastError('INVALID_ARGUMENT', message)
@@ -83,6 +84,11 @@ export class TableTransaction implements TableState {
         return after
       })
     })
+  }
+
+  #withUnknownFields(row: Record<'stored' | 'changed' | 'parsed', AnyRow>): AnyRow {
+    if (isDeepStrictEqual(row.changed, row.parsed)) return row.parsed
+    return withUnknownFields({ ...row, known: parseStoredRow(this.#layout, row) }) as AnyRow
   }
 
   delete(values: unknown): Promise<boolean> {
@@ -162,9 +168,4 @@ export class TableTransaction implements TableState {
 
 function idsOf(indexes: readonly IndexDescriptor[]): string {
   return indexes.map(({ id }) => id).join()
-}
-
-/** Returns the row as it would be read back. */
-function copyOf(row: AnyRow): AnyRow {
-  return decodeValue(encodeValue(row, CODEC), CODEC) as AnyRow
 }

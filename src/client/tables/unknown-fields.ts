@@ -1,120 +1,138 @@
-import { inspect, isDeepStrictEqual } from 'node:util'
+/**
+ * Most schemas strip what they do not know, so an update by an old release would erase the fields of a newer one. A field
+ * is *unknown* if the schema strips it from the stored row. One that it strips only from the changed row, such as that
+ * of another variant of a union, is not.
+ */
+import { isDeepStrictEqual } from 'node:util'
 import { HoldfastError } from '../../common/base/errors.js'
-import { isPlain } from '../data/encodable.js'
+import {
+  type Field,
+  FieldCounts,
+  type Fields,
+  fieldsIn,
+  isFields,
+  isStrippedFrom,
+  pathTo,
+  restoreFields,
+  strippedFields,
+  textOf,
+} from './stripped-fields.js'
 
-/** One value at the three stages of an update: in the table, after the callback, and after the schema. */
+/** One value at the stages of an update. */
 interface Stages<T> {
   readonly stored: T
+  /** What the schema makes of the stored value. It is undefined if the schema strips all of it. */
+  readonly known: unknown
+  /** The result of the callback. */
   readonly changed: T
+  /** What the schema makes of that. */
   readonly parsed: T
 }
 
-/** A field of an array's item. Its path, such as `box.grams`, leaves out array indexes. */
-interface Field {
-  readonly path: string
-  readonly value: unknown
+/**
+ * Puts back the unknown fields that an update has left alone. A new or changed value is never put back, because nothing
+ * has validated it. `known` is null if the schema refuses the stored row.
+ *
+ * @throws HoldfastError `FAILED_PRECONDITION` if the callback has passed on a field that cannot be put back.
+ */
+export function withUnknownFields(row: Stages<unknown>): unknown {
+  const { stored, known, changed, parsed } = row
+  if (known === null) {
+    expectNoLoss(fieldsIn(stored), changed, parsed, 'the stored row does not fit the schema')
+    return parsed
+  }
+  const merged = merge(row, '')
+  expectNoLoss(unknownFieldsIn(stored, known), changed, merged, 'the update has moved it')
+  return merged
 }
 
-type Fields = Readonly<Record<string, unknown>>
-
-/**
- * Puts back the stored fields that an update has left alone, and that the schema has stripped. Most schemas strip what
- * they do not know, so an old release would otherwise erase the fields of a newer one. A new or changed value is never
- * put back, because nothing has validated it.
- */
-export function withUnknownFields({ stored, changed, parsed }: Stages<unknown>): unknown {
-  if (isFields(stored) && isFields(changed) && isFields(parsed)) return mergeFields({ stored, changed, parsed })
+function merge({ stored, known, changed, parsed }: Stages<unknown>, path: string): unknown {
+  if (isFields(stored) && isFields(changed) && isFields(parsed))
+    return mergeFields({ stored, known, changed, parsed }, path)
   if (Array.isArray(stored) && Array.isArray(changed) && Array.isArray(parsed))
-    return mergeItems({ stored, changed, parsed })
+    return mergeItems({ stored, known, changed, parsed })
+  if (stored instanceof Map && changed instanceof Map && parsed instanceof Map)
+    return mergeEntries({ stored, known, changed, parsed }, path)
   return parsed
 }
 
-function mergeFields({ stored, changed, parsed }: Stages<Fields>): Fields {
-  const known = Object.keys(parsed).map((name) => [
-    name,
-    withUnknownFields({ stored: stored[name], changed: changed[name], parsed: parsed[name] }),
-  ])
+function mergeFields({ stored, known = {}, changed, parsed }: Stages<Fields>, path: string): Fields {
+  if (!isFields(known)) return parsed
+  const merged = Object.keys(parsed).map((name) => {
+    const stages = { stored: stored[name], known: known[name], changed: changed[name], parsed: parsed[name] }
+    return [name, merge(stages, pathTo(path, name))]
+  })
   const unknown = Object.entries(stored).filter(
-    ([name, value]) => !Object.hasOwn(parsed, name) && isDeepStrictEqual(changed[name], value),
+    ([name]) => !Object.hasOwn(known, name) && !Object.hasOwn(parsed, name) && changed[name] !== undefined,
   )
-  return Object.fromEntries([...known, ...unknown])
+  const replaced = unknown.find(([name, value]) => !isDeepStrictEqual(changed[name], value))
+  if (replaced !== undefined) throw lossError(pathTo(path, replaced[0]), 'the update has changed it')
+  return Object.fromEntries([...merged, ...unknown])
+}
+
+function mergeEntries(maps: Stages<Map<unknown, unknown>>, path: string): Map<unknown, unknown> {
+  const { stored, known = new Map(), changed, parsed } = maps
+  if (!(known instanceof Map)) return parsed
+  const mergeEntry = ([key, value]: [unknown, unknown]): [unknown, unknown] => [
+    key,
+    merge({ stored: stored.get(key), known: known.get(key), changed: changed.get(key), parsed: value }, path),
+  ]
+  return new Map(parsed.entries().map(mergeEntry))
 }
 
 /**
- * Items have no identity, and may have moved. So a stripped field counts as left alone if a stored item has its value.
- * But if more items have it than before, one of them may be a client's input, so only unchanged items keep it.
- *
- * @throws HoldfastError `FAILED_PRECONDITION` if such a field cannot be put back.
+ * Items have no identity, and may have moved. So a stripped field counts as left alone if a stored item has it as an
+ * unknown one, with the same value. But if more items have it than that, one of them may be a client's input or have
+ * changed its variant, so only unchanged items keep it.
  */
-function mergeItems({ stored, changed, parsed }: Stages<readonly unknown[]>): readonly unknown[] {
+function mergeItems({ stored, known, changed, parsed }: Stages<readonly unknown[]>): readonly unknown[] {
   if (isDeepStrictEqual(changed, parsed)) return parsed
-  const storedCounts = countFields(stored)
-  const changedCounts = countFields(changed)
-  const knownPaths = new Set([...fieldsIn(parsed)].map(({ path }) => path))
-  const isStored = (field: Field) => storedCounts.has(textOf(field))
-  const isLeftAlone = (field: Field) => {
-    const text = textOf(field)
-    return changedCounts.get(text)! <= (storedCounts.get(text) ?? 0)
-  }
+  const inStored = new FieldCounts(fieldsIn(stored), 'path')
+  const inChanged = new FieldCounts(fieldsIn(changed), 'path')
+  const unknown = new FieldCounts(unknownFieldsIn(stored, known), 'path')
+  const wasKnown = (field: Field) => inStored.of(field) > 0 && unknown.of(field) === 0
+  const isLeftAlone = (field: Field) => Math.max(inStored.of(field), inChanged.of(field)) <= unknown.of(field)
   const storedItems = new Set(stored.map(textOf))
   return parsed.map((item, at) => {
+    const source = changed[at]
     // Nothing less than the whole item will do, because the schema may have reordered the array.
-    const stripped = strippedFields(changed[at], item)
-    if (stripped !== null && (stripped.every(isLeftAlone) || storedItems.has(textOf(changed[at])))) return changed[at]
-    const lost = [...fieldsIn(changed[at])].find((field) => !knownPaths.has(field.path) && isStored(field))
+    if (isStrippedFrom(source, item)) {
+      const candidates = strippedFields(source, item).filter((field) => !wasKnown(field))
+      if (candidates.every(isLeftAlone) || storedItems.has(textOf(source)))
+        return restoreFields(source, item, (field) => !wasKnown(field))
+    }
+    const keptPaths = new Set(fieldsIn(item).map(({ path }) => path))
+    const lost = fieldsIn(source).find((field) => unknown.of(field) > 0 && !keptPaths.has(field.path))
     if (lost === undefined) return item
     // The schema has dropped other items, and has left this one whole.
     if (parsed.length < changed.length && changed.some((each) => isDeepStrictEqual(each, item))) return item
-    const problem = `the update would lose the stored field ${lost.path} of an item, because the schema does not know that field, and the item is new or the schema changes it`
-    const advice = 'add the field to the schema, or leave it out of the item to delete it'
-    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+    throw lossError(`${lost.path} of an item`, 'the item is new or the schema changes it')
   })
 }
 
-/** Returns the fields that `part` lacks, or null if it differs from `whole` in any other way. */
-function strippedFields(whole: unknown, part: unknown, path = ''): Field[] | null {
-  let lists: (Field[] | null)[]
-  if (Array.isArray(whole) && Array.isArray(part) && whole.length === part.length) {
-    lists = whole.map((item, at) => strippedFields(item, part[at], path))
-  } else if (isFields(whole) && isFields(part) && Object.keys(part).every((name) => Object.hasOwn(whole, name))) {
-    lists = Object.entries(whole).map(([name, value]) =>
-      Object.hasOwn(part, name)
-        ? strippedFields(value, part[name], pathTo(path, name))
-        : [{ path: pathTo(path, name), value }],
-    )
-  } else {
-    return isDeepStrictEqual(whole, part) ? [] : null
-  }
-  return lists.every((list) => list !== null) ? lists.flat() : null
-}
-
-function countFields(items: readonly unknown[]): Map<string, number> {
-  const counts = new Map<string, number>()
-  for (const field of fieldsIn(items)) {
-    const text = textOf(field)
-    counts.set(text, (counts.get(text) ?? 0) + 1)
-  }
-  return counts
-}
-
-function* fieldsIn(container: unknown, parent = ''): Generator<Field> {
-  if (Array.isArray(container)) for (const item of container) yield* fieldsIn(item, parent)
-  if (!isFields(container)) return
-  for (const [name, value] of Object.entries(container)) {
-    const path = pathTo(parent, name)
-    yield { path, value }
-    yield* fieldsIn(value, path)
+/** The fields that the schema strips from a stored value, and the fields within those. */
+function* unknownFieldsIn(stored: unknown, known: unknown): Generator<Field> {
+  if (known === undefined) return yield* fieldsIn(stored)
+  for (const field of strippedFields(stored, known)) {
+    yield field
+    yield* fieldsIn(field.value, field.path)
   }
 }
 
-function pathTo(parent: string, name: string): string {
-  return parent === '' ? name : `${parent}.${name}`
+/** Finds an unknown field that is stripped in a new place, such as another array, and has left its old one. */
+function expectNoLoss(unknown: Iterable<Field>, changed: unknown, result: unknown, reason: string): void {
+  const stripped = strippedFields(changed, result).toArray()
+  if (stripped.length === 0) return
+  const before = new FieldCounts(unknown, 'name')
+  const after = new FieldCounts(fieldsIn(result), 'name')
+  const lost = stripped.find((field) => after.of(field) < before.of(field))
+  if (lost !== undefined) throw lossError(lost.path, reason)
 }
 
-function textOf(value: unknown): string {
-  return inspect(value, { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true })
-}
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && isPlain(value)
+function lossError(field: string, reason: string): HoldfastError {
+  const problem = `the update would lose the stored field ${field}, because the schema strips that field, and ${reason}`
+  return new HoldfastError(
+    'FAILED_PRECONDITION',
+    `${problem}; add the field to the schema, or leave it out to delete it`,
+  )
 }

@@ -178,7 +178,8 @@ describe('a table', () => {
         to: { city: 'Pune', zip: 7 },
         lines: [{ sku: 'b', tax: 2 }],
       })
-      await old.in(db).update([1], (row) => ({ ...row, code: 'not validated' }))
+      const update = old.in(db).update([1], (row) => ({ ...row, code: 'not validated' }))
+      await expect(update).rejects.toThrow('would lose the stored field code')
       expect(await orders.in(db).index.byCode.get(['not validated'])).toBeUndefined()
     }),
   )
