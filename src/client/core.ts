@@ -25,7 +25,6 @@ import { pageSpan } from './calls/requests.js'
 import { type PolledPage, pollCompletePage } from './changes/complete-page.js'
 import { ChangeFeed } from './changes/feed.js'
 import { IdleWatches } from './changes/idle/idle-watches.js'
-import { OpeningWatches } from './changes/opening-watches.js'
 import type { FeedDeps, FeedRequest, StoredBatch } from './changes/ports.js'
 import { WatchThrottle } from './changes/throttle.js'
 import type { ClientCoreOptions } from './core-options.js'
@@ -68,8 +67,9 @@ export class ClientCore {
   readonly retryQueue: ContentionQueue
   readonly #rangeSource: RangeSource
   readonly #idleWatches: IdleWatches
-  readonly #openingWatches = new OpeningWatches()
   readonly #watchThrottle: WatchThrottle
+  /** Apart from `#watchThrottle`, whose requests may be waiting for the ones in here. */
+  readonly #positionThrottle: WatchThrottle
   readonly #closing = new AbortController()
   /**
    * The result of the last full route listing, which transfers use to find a range by id. A range's start key never
@@ -92,6 +92,7 @@ export class ClientCore {
     }
     this.#idleWatches = new IdleWatches({ ...watchDeps, changesPage: (body, call) => this.changesPage(body, call) })
     this.#watchThrottle = new WatchThrottle(watchDeps)
+    this.#positionThrottle = new WatchThrottle(watchDeps)
     this.#rangeSource = {
       limits: options.limits,
       divide: (span) => this.divide(span),
@@ -248,7 +249,9 @@ export class ClientCore {
       clock: this.clock,
       idle: this.#idleWatches,
       ready: (options) => this.ready(options),
-      opening: this.#openingWatches,
+      holdCalls: (span) => this.#dispatcher.openingWatches.hold(span),
+      positionPage: (page, options) =>
+        this.#positionThrottle.run(page.start, options, () => this.scanPage(page, { ...options, isUrgent: true })),
       scanPage: (page, options) => this.#watchThrottle.run(page.start, options, () => this.scanPage(page, options)),
       changesPage: (body, options) => {
         const send = () => this.changesPage(body, options)
@@ -288,9 +291,7 @@ export class ClientCore {
   ): Promise<CoreWriteResult> {
     const rejection = validateWrite(write, this.limits)
     if (rejection !== null) return Promise.reject(rejection)
-    const written = this.#call({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
-    this.#openingWatches.onWrite(write.writes, written)
-    return written
+    return this.#call({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
   }
 
   /** Sends a request in the background, and ignores its outcome. */

@@ -15,6 +15,7 @@ import { cancelled, finalError, isDefinite } from '../errors.js'
 import { Admission } from './admission.js'
 import { Call, type CallBody, type CallOwner, type CallResult, type Completion, type CoreCallOptions } from './call.js'
 import { CallOrder } from './call-order.js'
+import { OpeningWatches } from './opening-watches.js'
 import type { SendContext } from './requests.js'
 import { SequenceAllocator } from './sequences.js'
 import { WriteFences } from './write-fences.js'
@@ -51,6 +52,7 @@ export class CallTracker {
   readonly #admission: Admission<Call>
   readonly #fences: WriteFences
   readonly order: CallOrder
+  readonly openingWatches = new OpeningWatches((calls) => this.#unblock(calls))
   #highestSeenVersion: Version = NO_VERSION
   #isClosed = false
 
@@ -105,7 +107,10 @@ export class CallTracker {
       this.#admission.admit(call)
       return
     }
-    if (!this.#deps.isShared) this.order.enter(call, options.orderedAfter)
+    if (!this.#deps.isShared) {
+      this.order.enter(call, options.orderedAfter)
+      this.openingWatches.enter(call)
+    }
     const entered = this.#admission.enter(call)
     if (entered === null) this.fail(call, new HoldfastError('OVERLOADED', 'too many calls are waiting already'))
     else if (!entered) this.#deps.wheel.arm(call, call.deadlineAtMs - timeoutMs * RESERVED_TIMEOUT_FRACTION)
@@ -285,6 +290,7 @@ export class CallTracker {
   #end(call: Call, wasExecuted: boolean): void {
     call.state = 'done'
     this.#open.delete(call)
+    this.openingWatches.leave(call)
     this.#deps.wheel.disarm(call)
     this.#unlisten(call)
     call.cancelReadAttempts()

@@ -163,7 +163,7 @@ export interface CallOwner {
  * The state of a call:
  *
  * - `waiting`: queued by admission control.
- * - `blocked`: waits for an earlier write to the same key, or for its fence.
+ * - `blocked`: waits for an earlier write to the same key, for its fence, or for the position of an earlier watch.
  * - `unrouted`: waits for a route lookup.
  * - `queued`: queued on a link, and not sent yet.
  * - `sent`: its latest attempt is unanswered.
@@ -239,7 +239,7 @@ export class Call extends WheelTimer {
   blockedReads: Set<Call> | null = null
   /** Orders writes by when they were last sent. It is 0 before the first attempt. */
   sendOrder = 0
-  /** For a read, the number of writes that it still waits for. */
+  /** The number of opening watches, and for a read also of writes, that the call still waits for. */
   blockerCount = 0
   /** Whether this read or commit has yet to make sure that no earlier write to its keys is in doubt. */
   mustAwaitFences = false

@@ -1,5 +1,7 @@
+import { awaitedLater } from '../../common/base/awaited-later.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
+import { intersection } from '../../common/base/span.js'
 import { maxVersion, versionMs } from '../../common/base/version.js'
 import { isOverdue } from '../../common/protocol/rows.js'
 import type { CoreCallOptions } from '../calls/call.js'
@@ -34,8 +36,13 @@ export class ChangeFeed {
     this.#call = { timeout, signal }
   }
 
-  async *batches(): AsyncGenerator<StoredBatch, void, undefined> {
-    const first = await this.#begin()
+  /** A watch from now asks for its position at once. Any other sends nothing before its first batch is requested. */
+  batches(): AsyncGenerator<StoredBatch, void, undefined> {
+    return this.#batchesFrom(this.#options.from === 'now' ? awaitedLater(this.#begin()) : null)
+  }
+
+  async *#batchesFrom(position: Promise<WatchPosition> | null): AsyncGenerator<StoredBatch, void, undefined> {
+    const first = await (position ?? this.#begin())
     if (typeof this.#options.from === 'object') await this.#verifySnapshot(first)
     yield* this.#snapshot(first)
     await this.#verifySnapshot(first)
@@ -59,16 +66,31 @@ export class ChangeFeed {
       throw new HoldfastError('INVALID_ARGUMENT', 'the span has no keys; expected a start below its end')
     if (typeof from === 'object')
       return 'cursor' in from ? this.#resume(decodeCursor(from.cursor)) : this.#locateAt(from.after)
-    if (from === 'snapshot') return this.#locate()
-    return this.#deps.opening.open({ start, end }, () => this.#locate(), this.#call.signal)
+    return from === 'snapshot' ? this.#locateSnapshot() : this.#locateNow()
   }
 
-  /** Finds the current position of the span's ranges. */
-  async #locate(): Promise<WatchPosition> {
-    const { start, end, from } = this.#options
+  /** Finds the current version of each range. Until a range has answered, the client's calls on its keys wait. */
+  async #locateNow(): Promise<WatchPosition> {
+    const { start, end } = this.#options
+    const release = this.#deps.holdCalls({ start, end })
+    const scanPage: FeedDeps['scanPage'] = async (request, call) => {
+      const page = await this.#deps.positionPage(request, call)
+      release(intersection(request, page.range)!)
+      return page
+    }
+    try {
+      const { cluster } = await this.#deps.ready(this.#call)
+      const ranges = await this.#pinRanges(null, this.#call, { ...this.#deps, scanPage })
+      return { cluster, frontier: await this.#frontierOf(ranges), end, snapshotFrom: null }
+    } finally {
+      release({ start, end })
+    }
+  }
+
+  async #locateSnapshot(): Promise<WatchPosition> {
+    const { start, end } = this.#options
     const { cluster } = await this.#deps.ready(this.#call)
     const ranges = await this.#pinRanges(null, this.#call)
-    if (from === 'now') return { cluster, frontier: await this.#frontierOf(ranges), end, snapshotFrom: null }
     // A snapshot reads all ranges at one version, the highest that any of them has reached.
     const at = ranges.map(({ after }) => after).reduce(maxVersion)
     // A range that is behind could still assign a version at or below `at` to a write, which the watch would miss. A
@@ -117,9 +139,9 @@ export class ChangeFeed {
    * Reads one key from each range of the span at version `at` (null for the latest). A read pins its version, which
    * protects it from MVCC garbage collection for a while. Returns the version that each range was read at.
    */
-  async #pinRanges(at: Version | null, call: CoreCallOptions): Promise<readonly RangeVersion[]> {
+  async #pinRanges(at: Version | null, call: CoreCallOptions, source = this.#deps): Promise<readonly RangeVersion[]> {
     const { start, end } = this.#options
-    const ranges = await probeRanges(this.#deps, { spans: [{ start, end }], at }, call)
+    const ranges = await probeRanges(source, { spans: [{ start, end }], at }, call)
     return ranges.map((range) => ({ start: range.start, end: range.end ?? end, after: range.version }))
   }
 

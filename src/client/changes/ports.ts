@@ -1,18 +1,22 @@
+import type { Span } from '../../common/base/descriptor.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
 import type { ChangesBody, CoreCallOptions } from '../calls/call.js'
+import type { ReleaseSpan } from '../calls/opening-watches.js'
 import type { RangeSource } from '../scans/ranges.js'
 import type { IdleWatches } from './idle/idle-watches.js'
 import type { BatchSize, SegmentPage } from './merger.js'
-import type { OpeningWatches } from './opening-watches.js'
 
 /** The parts of `ClientCore` that `ChangeFeed` needs to implement `watch()`. */
 export interface FeedDeps extends RangeSource {
   readonly clock: Clock
   readonly idle: IdleWatches
-  readonly opening: OpeningWatches
+  /** Makes the client's later reads and writes of the span wait. See `OpeningWatches`. */
+  holdCalls(span: Span): ReleaseSpan
+  /** Like `scanPage`, but waits for no other call. */
+  readonly positionPage: RangeSource['scanPage']
   /** Resolves once a node has accepted a connection, with the node's greeting, which names the cluster. */
   ready(call: CoreCallOptions): Promise<ServerHello>
   /**

@@ -7,7 +7,7 @@ import type { CoreCallOptions } from '../calls/call.js'
 import { cancelled } from '../errors.js'
 import type { IdleWatchesDeps } from './idle/types.js'
 
-/** Watches that are opening may use this fraction of the client's requests in flight. */
+/** The fraction of the client's requests in flight that one throttle lets through. */
 const CLIENT_SHARE = 1 / 8
 /** It takes this many ranges to use up that share, so that one unavailable range does not stop all watches. */
 const RANGES_PER_SHARE = 4

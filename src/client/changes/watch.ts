@@ -1,4 +1,5 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { awaitedLater } from '../../common/base/awaited-later.js'
 import { durationMs } from '../../common/base/duration.js'
 import { limits } from '../../common/base/limits.js'
 import { contains } from '../../common/base/span.js'
@@ -18,17 +19,28 @@ const CHANGES_MAX_DEFAULT = 1_000
  */
 const LINGER_MS_MAX = 60_000
 
-/** Implements `Holdfast.watch`. Sends no request before the first batch is requested. */
-export async function* changeBatches<T>(
+/** Implements `Holdfast.watch`. It opens the feed at once, but all errors come from the iteration, even for options. */
+export function changeBatches<T>(
   core: ClientCore,
   options: WatchOptions,
 ): AsyncGenerator<ChangeBatch<T>, void, undefined> {
+  return decodeBatches<T>(awaitedLater(Promise.try(openFeed, core, options)))
+}
+
+function openFeed(core: ClientCore, options: WatchOptions) {
   checkOptions('watch', options)
-  const { timeout, signal, keysOnly = false } = options
+  const { timeout, signal, raw, keysOnly = false } = options
   expectArgument('keysOnly', keysOnly, 'true or false')
   const request = { ...storedSpan(options), ...sizeOf(options), from: fromOf(options), keysOnly }
   const hidden = hiddenSpan(storedSpan(options), options)
-  for await (const batch of core.changes(request, { timeout, signal })) {
+  return { request, hidden, format: { raw, keysOnly }, batches: core.changes(request, { timeout, signal }) }
+}
+
+async function* decodeBatches<T>(
+  feed: Promise<ReturnType<typeof openFeed>>,
+): AsyncGenerator<ChangeBatch<T>, void, undefined> {
+  const { request, hidden, format, batches } = await feed
+  for await (const batch of batches) {
     // The internal rows of apps are hidden by default. A batch that has only such rows is still delivered, empty,
     // because the caller needs a fresh cursor before its last one expires.
     const stored = withoutWaiters(batch.changes, request)
@@ -36,7 +48,7 @@ export async function* changeBatches<T>(
     yield {
       cursor: batch.cursor,
       snapshot: batch.snapshot,
-      changes: visible.map((change) => changeOf<T>(change, options)),
+      changes: visible.map((change) => changeOf<T>(change, format)),
     }
   }
 }

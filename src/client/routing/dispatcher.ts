@@ -21,6 +21,7 @@ import type {
 import { CallTracker } from '../calls/call-tracker.js'
 import { ClusterTime } from '../calls/cluster-time.js'
 import { deadlineError } from '../calls/deadline-error.js'
+import type { OpeningWatches } from '../calls/opening-watches.js'
 import { requestOf } from '../calls/requests.js'
 import { decideRetry, shouldAvoidNode } from '../calls/retry-policy.js'
 import type { ClientCoreOptions } from '../core-options.js'
@@ -143,6 +144,10 @@ export class Dispatcher implements CallOwner, LinkOwner {
 
   get serial(): number {
     return this.#calls.order.serial
+  }
+
+  get openingWatches(): OpeningWatches {
+    return this.#calls.openingWatches
   }
 
   see(version: Version): void {

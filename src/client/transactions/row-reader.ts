@@ -1,4 +1,5 @@
 import { expectArgument, expectNoExtraArguments } from '../../common/base/arguments.js'
+import { awaitedLater } from '../../common/base/awaited-later.js'
 import type { Key } from '../../common/base/ids.js'
 import type { Row } from '../../common/protocol/rows.js'
 import { type Entry, entryOf, type RawOptions, valueOfRow } from '../data/entries.js'
@@ -9,7 +10,14 @@ import type { SpanOptions } from '../scans/spans.js'
 import type { EntryPage, ScanQuery } from '../scans/types.js'
 import type { Reader } from './types.js'
 
-/** Validates, encodes and decodes the reads of a snapshot or a transaction. Subclasses supply the stored rows. */
+export { awaitedLater }
+
+/**
+ * Validates, encodes and decodes the reads of a snapshot or a transaction. Subclasses supply the stored rows.
+ *
+ * A conflict rejects all reads of an attempt together, so a callback that starts two and awaits them in turn never
+ * reaches the second. That is why each is marked with `awaitedLater`.
+ */
 export abstract class RowReader implements Reader {
   /** `showsDeadlines` says whether the caller gets to see each row's `expiresAt`. */
   protected abstract getRows(keys: readonly Key[], showsDeadlines: boolean): Promise<readonly (Row | null)[]>
@@ -63,13 +71,4 @@ export abstract class RowReader implements Reader {
     checkOptions('a scan in a transaction or snapshot', query)
     return (scan) => this.scanRows(scan)
   }
-}
-
-/**
- * Marks a promise as handled. A conflict rejects all reads of an attempt together, so a callback that starts two and
- * awaits them in turn never reaches the second. That must not end the process with an unhandled rejection.
- */
-export function awaitedLater<T>(promise: Promise<T>): Promise<T> {
-  promise.catch(() => {})
-  return promise
 }

@@ -1,15 +1,26 @@
 import { describe, expect, it, vi } from 'vitest'
 import { table } from '../../../src/client/tables/index.js'
-import type { Holdfast, WatchOptions } from '../../../src/client/types.js'
+import type { ChangeBatch, Holdfast, WatchOptions } from '../../../src/client/types.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { keyAt, ManyWatches } from './many-watches.js'
 
 const splitAt = ['h', 'p'].map(rawKey)
 
-/** Lets writes overtake the requests with which watches find their start. */
-function delayScans({ core }: ManyWatches, ms: number): void {
+/** Lets other calls overtake the requests with which watches find their start, in the ranges from `from` on. */
+function delayScans({ core }: ManyWatches, ms: number, from = rawKey('')): void {
   const scan = core.scanPage.bind(core)
-  vi.spyOn(core, 'scanPage').mockImplementation((page, call) => core.sleep(ms).then(() => scan(page, call)))
+  vi.spyOn(core, 'scanPage').mockImplementation(async (page, call) => {
+    if (page.limit === 1 && page.keysOnly && page.start >= from) await core.sleep(ms, call?.signal)
+    return scan(page, call)
+  })
+}
+
+/** Reads a watch up to its first changes, and returns them as `key=value`. */
+async function firstChangesOf(watch: AsyncIterable<ChangeBatch>): Promise<string[]> {
+  for await (const { changes } of watch) {
+    if (changes.length > 0) return changes.map((change) => `${change.key}=${change.deleted ? '' : change.value}`)
+  }
+  return []
 }
 
 describe.each([
@@ -43,6 +54,39 @@ describe.each([
     expect(followers.map(({ changes, error }) => error ?? changes)).toEqual(followers.map(() => expected))
   })
 
+  it('begins at the call, even if it is read later', async () => {
+    const many = await ManyWatches.start({ splitAt })
+    if (delayMs > 0) delayScans(many, delayMs)
+    const changes = await many.cluster.run(async () => {
+      const watch = many.db.watch(spans['three ranges']!)
+      await many.db.put('k', 1)
+      await many.writer.put('k', 2)
+      return firstChangesOf(watch)
+    })
+    expect(changes[0]).toBe('k=1')
+  })
+
+  it.each<[string, (db: Holdfast) => Promise<unknown>]>([
+    ['get', (db) => db.get('k')],
+    ['getMany', (db) => db.getMany(['a', 'k', 'z'])],
+    ['scan', (db) => db.scanPage({ prefix: 'k' })],
+    ['count', (db) => db.count()],
+    ['follower read', (db) => db.get('k', { consistency: 'follower' })],
+    ['transaction', (db) => db.transaction((tx) => tx.get('k'))],
+  ])("gets another client's change that a later read has not seen: %s", async (_, read) => {
+    const many = await ManyWatches.start({ splitAt })
+    if (delayMs > 0) delayScans(many, delayMs)
+    const changes = await many.cluster.run(async () => {
+      const watch = many.db.watch({ prefix: 'k' })
+      await read(many.db)
+      await many.writer.put('k', 1)
+      await many.core.sleep(1_000)
+      await many.writer.put('k', 2)
+      return firstChangesOf(watch)
+    })
+    expect(changes[0]).toBe('k=1')
+  })
+
   it('gets a row that its client inserts into a table', async () => {
     const many = await ManyWatches.start()
     const users = table<{ id: string }>()('users', { key: ['id'] })
@@ -56,13 +100,50 @@ describe.each([
   })
 })
 
+describe('a watch that is not read', () => {
+  it('sends no more requests once it has its position, and reports no error', async () => {
+    const many = await ManyWatches.start()
+    many.db.watch({ prefix: 'k' })
+    many.db.watch({ prefix: 'k', signal: AbortSignal.abort() })
+    many.db.watch({ prefx: 'k' } as never)
+    await many.cluster.runFor(1_000)
+    expect(await many.idleFor(30_000)).toEqual({ polls: 0, batches: 0 })
+  })
+
+  it('does not keep the history, and fails with COMPACTED if it is read too late', async () => {
+    const many = await ManyWatches.start({ nodes: 1, limits: { historyRetentionMs: 5_000, readPinMs: 2_000 } })
+    const watch = many.db.watch({ prefix: 'k' })
+    for (let value = 0; value < 20; value++) {
+      await many.cluster.run(() => many.db.put('k', value))
+      await many.cluster.runFor(1_000)
+    }
+    await expect(many.cluster.run(() => firstChangesOf(watch))).rejects.toMatchObject({ code: 'COMPACTED' })
+  })
+})
+
 describe('a watch that cannot open', () => {
-  it('does not delay writes to its keys', async () => {
+  it('delays only the calls on its keys in the range that has not answered, and those until they time out', async () => {
+    const many = await ManyWatches.start({ splitAt })
+    delayScans(many, 60_000, rawKey('p'))
+    many.follow({ start: 'b', end: 'y' })
+    const put = (key: string) =>
+      many.db.put(key, 1, { timeout: 500 }).then(
+        () => 'stored',
+        ({ code }) => code,
+      )
+    const outcomes = await many.cluster.run(() => Promise.all(['a', 'c', 'k', 'q', 'z'].map(put)))
+    expect(outcomes).toEqual(['stored', 'stored', 'stored', 'DEADLINE_EXCEEDED', 'stored'])
+  })
+
+  it('lets the calls go in their order once it is cancelled', async () => {
     const many = await ManyWatches.start()
     delayScans(many, 60_000)
     const follower = many.follow({ prefix: 'k' })
-    await many.cluster.run(() => many.db.put('k', 1, { timeout: 500 }))
-    expect(follower.cursor).toBeNull()
+    const { db } = many
+    const calls = Promise.all([db.batch(['a', 'k'].map((put) => ({ put, value: 1 }))), db.put('a', 2), db.get('a')])
+    await many.cluster.runFor(1_000)
+    follower.close()
+    expect((await many.cluster.run(() => calls))[2]).toBe(2)
   })
 
   it('does not keep the watches of other ranges from opening, even among many', async () => {
@@ -84,6 +165,16 @@ describe('a watch that cannot open', () => {
 })
 
 describe('many watches that open at once', () => {
+  it('get their position although the calls that wait for it fill the client', async () => {
+    const many = await ManyWatches.start({ nodes: 1, limits: { clientRequestsInFlightMax: 32 } })
+    const first = many.follow({ prefix: 'k' })
+    const puts = Array.from({ length: 100 }, (_, at) => many.db.put(`k${at}`, 1, { timeout: '2s' }))
+    for (let at = 0; at < 20; at++) many.follow({ prefix: 'k', from: at % 2 === 0 ? { snapshot: true } : 'now' })
+    await many.cluster.run(() => Promise.all(puts))
+    await many.cluster.runFor(1_000)
+    expect(first.changes).toHaveLength(100)
+  })
+
   it('do not delay a put behind their requests', async () => {
     const many = await ManyWatches.start({ nodes: 1 })
     await many.cluster.run(() => many.db.get('other'))

@@ -121,6 +121,13 @@ interface QueuedCall {
   call: Call
   pending: PendingRequest
   readonly sinceMs: number
+  readonly hold: Hold | undefined
+}
+
+/** Keeps calls and queries back until the watches of their entity that were called before them have their position. */
+interface Hold {
+  isReleased: boolean
+  readonly released: Promise<void>
 }
 
 /** The outstanding calls to one entity, oldest first. */
@@ -152,6 +159,8 @@ export class RequestTracker {
   readonly #router: Router
   readonly #wheel: HashedTimerWheel
   readonly #queues = new Map<string, CallQueue>()
+  /** The latest hold on each entity, until it is released. It includes the earlier ones. */
+  readonly #holds = new Map<string, Hold>()
   readonly #shedRetries = new Set<() => void>()
   #readyQueues: CallQueue[] = []
   /** Each kind has limits of its own. Polls and waits may last for days, and must leave room for the calls that end them. */
@@ -192,7 +201,7 @@ export class RequestTracker {
     // that are still needed, so this filters only when it removes at least half.
     if (queue.calls.length > 2 * (this.#count + (queue.cancellations?.size ?? 0)))
       queue.calls = queue.calls.filter((each) => !each.pending.isDone)
-    const queued = { call, pending, sinceMs: this.#ports.clock.monotonicMs() }
+    const queued = { call, pending, sinceMs: this.#ports.clock.monotonicMs(), hold: this.#holds.get(name) }
     queue.calls.push(queued)
     if (cancelsIfUnknown) pending.onUnknownOutcome = () => this.#cancel(queue, queued)
     if (call.visitor !== undefined) queue.retryNow?.()
@@ -204,9 +213,25 @@ export class RequestTracker {
     const pending = this.#admit(isLongPoll(request) ? this.#polls : this.#calls, requestBytes(request), timeoutMs)
     const readsState = request.op === 'state' || (request.op === 'query' && !request.isStale)
     const cancellations = readsState ? this.#queues.get(`${request.type}/${request.id}`)?.cancellations : null
-    if (cancellations) this.#attemptAfter([...cancellations], request, pending, 0)
-    else this.#attempt(request, pending, 0)
+    const hold = readsState && this.#holds.size > 0 ? this.#holds.get(`${request.type}/${request.id}`) : undefined
+    const awaited = cancellations ? [...cancellations] : []
+    if (hold === undefined) this.#attemptAfter(awaited, request, pending, 0)
+    else void hold.released.then(() => this.#attemptAfter(awaited, request, pending, 0))
     return pending
+  }
+
+  /**
+   * Makes later calls and queries of an entity wait until a watch has learned its position, or has failed to. Otherwise
+   * it could begin after such a call, or after a commit that such a query has not seen.
+   */
+  holdUntil({ type, id }: EntityAddress, position: PendingRequest): void {
+    const name = `${type}/${id}`
+    const released = Promise.allSettled([this.#holds.get(name)?.released, position.promise]).then(() => {
+      hold.isReleased = true
+      if (this.#holds.get(name) === hold) this.#holds.delete(name)
+    })
+    const hold: Hold = { isReleased: false, released }
+    this.#holds.set(name, hold)
   }
 
   /** Like `query`, for a wait that may have no timeout. */
@@ -337,11 +362,14 @@ export class RequestTracker {
     const { limits } = this.#ports
     queue.calls = queue.calls.filter(({ pending }) => !pending.isDone)
     if (queue.calls.length === 0) return void this.#queues.delete(queue.name)
+    const { hold } = queue.calls[0]!
+    if (hold?.isReleased === false) return void hold.released.then(() => this.#send(queue))
     const calls: Call[] = []
     const sent: QueuedCall[] = []
     let bytes = 0
     for (const queued of queue.calls) {
       const { call, pending } = queued
+      if (queued.hold?.isReleased === false) break
       if (limits.exceeds('requestCallsMax', calls.length + 1) || limits.exceeds('messageBytesTarget', bytes)) break
       pending.isSent = true
       calls.push(call)

@@ -1,6 +1,7 @@
 /** The caller's side of watching an entity: it turns repeated long polls into a stream of values or events. */
 
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import { awaitedLater } from '../../../common/base/awaited-later.js'
 import type { EntityWatchOptions } from '../../model/app-types.js'
 import { expectId } from '../../model/entity/definition.js'
 import { readOnly } from '../../model/entity/patch/read-only.js'
@@ -30,15 +31,45 @@ export type AnyWatchOptions = EntityWatchOptions & Pick<ViewWatchOptions, 'visit
 
 const WATCH_OPTION_TYPES = { from: 'a whole number or undefined', signal: 'an AbortSignal or undefined' } as const
 
-/** Implements `watchEvents`. It long-polls the entity's current owner whenever the reader has consumed all updates. */
-export async function* watchEvents(
+/** Implements `watchEvents`. Without `from`, it asks for the entity's revision at once. Errors come from the iteration. */
+export function watchEvents(
+  context: WatchContext,
+  watcher: Omit<Watcher, 'caller'>,
+  options: EntityWatchOptions,
+): AsyncGenerator<object> {
+  return eventsAfter(context, watcher, awaitedLater(startOfEvents(context, watcher, options)))
+}
+
+/** Where a watch of events begins. `after` is null if the watch has ended already. */
+interface EventsStart {
+  readonly after: number | null
+  readonly isFirst: boolean
+  readonly signal: AbortSignal | undefined
+}
+
+async function startOfEvents(
   context: WatchContext,
   { type, id, timeoutMs }: Omit<Watcher, 'caller'>,
   options: EntityWatchOptions,
-): AsyncGenerator<object> {
+): Promise<EventsStart> {
   expectOptions(options, WATCH_OPTION_TYPES)
   const { from, signal } = options
-  let request: EventsRequest = { op: 'events', type, id, after: from ?? null, isFirst: true }
+  if (from !== undefined || hasEnded(context, signal)) return { after: from ?? null, isFirst: true, signal }
+  const poll = context.requests.query({ op: 'events', type, id, after: null, isFirst: true }, timeoutMs)
+  context.requests.holdUntil({ type, id }, poll)
+  const reply = await awaitPoll(context, signal, poll)
+  return { after: reply?.type === 'events' ? reply.upTo : null, isFirst: false, signal }
+}
+
+/** Long-polls the entity's current owner whenever the reader has consumed all updates. */
+async function* eventsAfter(
+  context: WatchContext,
+  { type, id, timeoutMs }: Omit<Watcher, 'caller'>,
+  start: Promise<EventsStart>,
+): AsyncGenerator<object> {
+  const { after, isFirst, signal } = await start
+  if (after === null) return
+  let request: EventsRequest = { op: 'events', type, id, after, isFirst }
   while (!hasEnded(context, signal)) {
     const reply = await awaitPoll(context, signal, context.requests.query(request, request.isFirst ? timeoutMs : null))
     if (reply?.type !== 'events') return

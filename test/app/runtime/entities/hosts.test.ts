@@ -1,9 +1,10 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { checkApp, entity } from '../../../../src/app/index.js'
 import type { StoredCommit } from '../../../../src/app/model/entity/log/commit.js'
 import { type EntityKey, keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import type { AppPorts } from '../../../../src/app/runtime/base/ports.js'
 import { Directory, readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'
+import { Router } from '../../../../src/app/runtime/routing/router.js'
 import { HoldfastError } from '../../../../src/common/base/errors.js'
 import type { Version } from '../../../../src/common/base/ids.js'
 import { versionMs } from '../../../../src/common/base/version.js'
@@ -176,6 +177,8 @@ describe('history', () => {
 })
 
 describe('watchers', () => {
+  type ListHandle = { add(n: number): Promise<unknown>; query(view: 'items'): Promise<unknown> }
+
   it('get values and events, even after their host has died', () =>
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
@@ -189,6 +192,28 @@ describe('watchers', () => {
       expect(await values).toEqual([0, ...upTo(4)].map((n) => ({ revision: n, value: upTo(n) })))
       expect(await events).toEqual(upTo(4).map((n) => ({ revision: n, events: [['added', n]] })))
     }))
+
+  it.each<[string, (list: ListHandle, other: ListHandle) => Promise<unknown>]>([
+    ['a call', (list) => list.add(2)],
+    ["a query, and then another client's call", (list, other) => list.query('items').then(() => other.add(2))],
+  ])('of events begin at their call, before %s, even if their first request is slow', (_, change) =>
+    scenario({}, async ({ app, cluster, hosts }) => {
+      const list = app.entity(List, 'a')
+      await list.add(1)
+      const { send } = Router.prototype
+      const spy = vi.spyOn(Router.prototype, 'send').mockImplementation(function (this: Router, request, respond) {
+        if (request.op !== 'events' || request.after !== null) return send.call(this, request, respond)
+        void cluster.clock.sleep(500).then(() => send.call(this, request, respond))
+        return true
+      })
+      onTestFinished(() => spy.mockRestore())
+      const events = list.watchEvents()
+      await change(list, hosts[0]!.app.entity(List, 'a'))
+      await cluster.clock.sleep(1_000)
+      const [[first]] = await Promise.all([take(1, events), cluster.clock.sleep(1_000).then(() => list.add(3))])
+      expect(first).toMatchObject({ events: [['added', 2]] })
+    }),
+  )
 
   it('of one entity have a bounded number of different views', () =>
     scenario({ limits: { entityFeedsMax: 2 } }, async ({ app }) => {
