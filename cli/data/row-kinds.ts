@@ -1,10 +1,5 @@
-import {
-  type LargeValue,
-  parseHead,
-  parseHeadKey,
-  parseUploadKey,
-  type UploadKey,
-} from '../../src/client/buckets/stored-rows.js'
+import { parseHead } from '../../src/client/buckets/layout.js'
+import { type LargeValue, parseHeadKey, parseUploadKey, type UploadKey } from '../../src/client/buckets/stored-rows.js'
 import { decodeOrBytes } from '../../src/client/data/entries.js'
 import { encodeKey } from '../../src/client/data/keys.js'
 import { TABLE_KEY_TAG } from '../../src/client/data/table-keys.js'

@@ -1,5 +1,6 @@
 /** Keeps the commands for plain keys away from the rows of apps and buckets. The SDK itself protects those of tables. */
-import { parseHead, parseHeadKey, parseUploadKey, type UploadKey } from '../../src/client/buckets/stored-rows.js'
+import { parseHead } from '../../src/client/buckets/layout.js'
+import { parseHeadKey, parseUploadKey, type UploadKey } from '../../src/client/buckets/stored-rows.js'
 import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
 import type { Holdfast, KeyInput } from '../../src/client/index.js'
 import { hiddenSpan, type SpanOptions, storedSpan } from '../../src/client/scans/spans.js'

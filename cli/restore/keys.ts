@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
-import { type LargeValue, LargeValueCopy, parseHead } from '../../src/client/buckets/stored-rows.js'
+import { parseHead } from '../../src/client/buckets/layout.js'
+import { type LargeValue, LargeValueCopy } from '../../src/client/buckets/stored-rows.js'
 import { entryOf } from '../../src/client/data/entries.js'
 import { keyToJson } from '../../src/client/data/key-json.js'
 import { encodeKey } from '../../src/client/data/keys.js'

@@ -6,6 +6,7 @@ import type {
   BucketChangeOptions,
   BucketPutOptions,
   BucketScanOptions,
+  BucketSpanOptions,
   BucketSweepOptions,
   BucketWriteOptions,
 } from './buckets/types.js'
@@ -52,6 +53,7 @@ const query: Names<ScanQuery> = {
   cursor: 'any',
 }
 const bucketChanges: Names<BucketChangeOptions> = { ...calls, ifVersion: 'strict' }
+const bucketSpans: Names<BucketSpanOptions> = { ...calls, prefix: 'strict', start: 'strict', end: 'strict' }
 const bucketWrites: Names<BucketWriteOptions> = { ...bucketChanges, ifAbsent: 'strict', ttl: 'strict' }
 
 /** The valid option names of each call. The compiler checks them against the public types. */
@@ -98,13 +100,11 @@ const known = {
   'bucket.put': { ...bucketWrites, codec: 'any' } satisfies Names<BucketPutOptions>,
   'bucket.putStream': bucketWrites,
   'bucket.delete': bucketChanges,
+  'bucket.deleteRange': bucketSpans,
   'bucket.expire': bucketChanges,
   'bucket.sweep': { ...calls, dryRun: 'any' } satisfies Names<BucketSweepOptions>,
   'bucket.scan': {
-    ...calls,
-    prefix: 'strict',
-    start: 'strict',
-    end: 'strict',
+    ...bucketSpans,
     limit: 'strict',
     reverse: 'any',
     keysOnly: 'any',
@@ -132,6 +132,7 @@ const SHAPES: Partial<Record<keyof typeof known, string>> = {
   'a span': 'a span, such as { prefix } or { start, end }',
   count: 'a span, such as { prefix } or { start, end }',
   deleteRange: 'a span, such as { prefix } or { start, end }',
+  'bucket.deleteRange': 'a span, such as { prefix } or { start, end }',
   'check in a batch': "a condition, such as { check: key, ifVersion } or a lock's guard",
 }
 

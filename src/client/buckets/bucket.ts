@@ -1,5 +1,5 @@
 import { onAbort } from '../../common/base/abort.js'
-import { expectArgument, formatArgument, invalidArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectNoExtraArguments, formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import type { Duration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -10,7 +10,8 @@ import { encodeKey } from '../data/keys.js'
 import { expiryOf } from '../data/ttl.js'
 import { decodeValue, encodeLargeValue } from '../data/values.js'
 import { cancelled } from '../errors.js'
-import { checkOptions } from '../options.js'
+import { checkOptions, ONE_QUERY } from '../options.js'
+import { isBounded } from '../scans/delete-range.js'
 import { expectOutsideTransaction } from '../transactions/callback-scope.js'
 import type { CallOptions } from '../types.js'
 import { type BucketContext, callOf } from './context.js'
@@ -26,6 +27,7 @@ import type {
   BucketKey,
   BucketPutOptions,
   BucketScanOptions,
+  BucketSpanOptions,
   BucketStream,
   BucketSweepOptions,
   BucketWriteOptions,
@@ -92,6 +94,27 @@ export class BucketClient implements Bucket {
     checkOptions('bucket.delete', options)
     const { db, layout } = this.#context
     return this.#write(key, () => db.delete(layout.head(key), options))
+  }
+
+  async deleteRange(options: BucketSpanOptions, ...extra: unknown[]): Promise<{ deleted: number }> {
+    expectNoExtraArguments('bucket.deleteRange', extra, ONE_QUERY)
+    expectNoTransaction()
+    checkOptions('bucket.deleteRange', options)
+    if (!isBounded(options)) {
+      const advice = "to delete the whole bucket, pass the bucket's prefix to db.deleteRange"
+      throw new HoldfastError(
+        'INVALID_ARGUMENT',
+        `bucket.deleteRange needs a non-empty prefix, or both start and end; ${advice}`,
+      )
+    }
+    const { db, layout } = this.#context
+    const heads = layout.heads(options)
+    if (heads === null) return { deleted: 0 }
+    try {
+      return await db.deleteRange({ ...heads, ...callOf(options) })
+    } finally {
+      requestSweep(this.#context)
+    }
   }
 
   async expire(

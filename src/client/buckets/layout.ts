@@ -14,9 +14,12 @@
  */
 import { Buffer } from 'node:buffer'
 import { invalidArgument } from '../../common/base/arguments.js'
+import { isBytes } from '../../common/base/bytes.js'
 import type { TupleElement } from '../../common/base/tuple.js'
 import type { Codec } from '../../common/protocol/codecs.js'
+import { decodeOrBytes, type Entry } from '../data/entries.js'
 import { encodeKey, type KeyInput, type StoredKey } from '../data/keys.js'
+import { isCodec } from '../data/values.js'
 import type { BucketKey, BucketScanOptions } from './types.js'
 
 type Tuple = readonly TupleElement[]
@@ -129,6 +132,13 @@ export class BucketLayout {
     const stored = encodeKey(this.#row(elements))
     return this.#isKeyGroup ? stored.slice(0, -1) : stored
   }
+}
+
+/** Returns null unless the value has the shape of a head. */
+export function parseHead(row: Pick<Entry<Uint8Array>, 'codec' | 'value'>): Head | null {
+  const head = Object(decodeOrBytes(row).value) as InlineHead & PartsHead
+  const hasParts = typeof head.id === 'string' && typeof head.sha256 === 'string' && Number.isInteger(head.parts)
+  return isCodec(head.codec) && (hasParts || isBytes(head.bytes)) ? head : null
 }
 
 /** The span that contains only this row. */

@@ -1,16 +1,13 @@
 /** Lets tools recognize and copy the rows of buckets. A bucket can have any prefix, so only their shape identifies them. */
 import { createHash } from 'node:crypto'
 import { formatArgument } from '../../common/base/arguments.js'
-import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { TupleElement } from '../../common/base/tuple.js'
-import { decodeOrBytes, type Entry } from '../data/entries.js'
 import type { KeyInput } from '../data/keys.js'
-import { isCodec } from '../data/values.js'
 import { HoldfastClient } from '../holdfast.js'
 import type { Holdfast } from '../types.js'
 import { BUCKET_SETTINGS } from './context.js'
-import { BucketLayout, type Head, type InlineHead, type PartsHead } from './layout.js'
+import { BucketLayout, type PartsHead } from './layout.js'
 import type { BucketKey, BucketWriteOptions } from './types.js'
 import { ID_LENGTH, Upload } from './upload.js'
 
@@ -46,13 +43,6 @@ export function parseHeadKey(key: KeyInput): HeadKey | null {
     elements.findIndex((element, at) => at > 0 && element === 'heads' && isType(elements[at + 1])),
   )
   return layout && { layout, key: layout.keyOfHead(key) }
-}
-
-/** Returns null unless the value has the shape of a head. */
-export function parseHead(row: Pick<Entry<Uint8Array>, 'codec' | 'value'>): Head | null {
-  const head = Object(decodeOrBytes(row).value) as InlineHead & PartsHead
-  const hasParts = typeof head.id === 'string' && typeof head.sha256 === 'string' && Number.isInteger(head.parts)
-  return isCodec(head.codec) && (hasParts || isBytes(head.bytes)) ? head : null
 }
 
 /** Returns null unless the key has the shape of one of an upload. */

@@ -44,14 +44,21 @@ export interface BucketPutOptions extends BucketWriteOptions {
  */
 export interface BucketChangeOptions extends BucketCallOptions, Pick<ConditionOptions, 'ifVersion'> {}
 
-/** Options of {@link Bucket.scan}. Without bounds, it covers the whole bucket. */
-export interface BucketScanOptions extends BucketCallOptions {
+/**
+ * Selects values of a bucket.
+ * @inline
+ */
+export interface BucketSpanOptions extends BucketCallOptions {
   /** Selects the strings that begin with this string, or the tuples that begin with these elements. */
   readonly prefix?: BucketKey
   /** The inclusive lower bound. It can be combined with `prefix`. */
   readonly start?: BucketKey
   /** The exclusive upper bound. It can be combined with `prefix`. */
   readonly end?: BucketKey
+}
+
+/** Options of {@link Bucket.scan}. Without bounds, it covers the whole bucket. */
+export interface BucketScanOptions extends BucketSpanOptions {
   /**
    * Returns entries in descending order.
    *
@@ -177,6 +184,19 @@ export interface Bucket {
    * @throws ConditionFailedError if `ifVersion` does not hold.
    */
   delete(key: BucketKey, options?: BucketChangeOptions): Promise<{ deleted: boolean; version: number }>
+  /**
+   * Deletes the values with a prefix, or between two bounds. Like {@link Holdfast.deleteRange}, it is not atomic. Their
+   * parts are freed by a later {@link Bucket.sweep}.
+   *
+   * @returns The number of deleted values.
+   * @throws HoldfastError `INVALID_ARGUMENT` without a non-empty `prefix`, or both `start` and `end`. `OUTCOME_UNKNOWN` if
+   * it failed after deleting some values; call it again.
+   * @example
+   * ```ts
+   * const { deleted } = await db.bucket(['files']).deleteRange({ prefix: ['ann'] })
+   * ```
+   */
+  deleteRange(options: BucketSpanOptions): Promise<{ deleted: number }>
   /**
    * Makes `key` expire after `ttl` from now, at a Date, or never for null. It rewrites no parts, but changes the version.
    *

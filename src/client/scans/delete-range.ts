@@ -2,6 +2,7 @@ import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import { withoutWaiters } from '../../common/base/waiter-keys.js'
+import { expectNoBucketValues } from '../buckets/deletion-guard.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { expectBoundOutsideTables } from '../data/table-keys.js'
 import { readAheadOf } from './read-ahead.js'
@@ -10,9 +11,11 @@ import { type SpanOptions, visibleSpans } from './spans.js'
 
 /** Implements `Holdfast.deleteRange`, and returns the number of deleted keys. */
 export async function deleteRange(core: ClientCore, span: SpanOptions, call: CoreCallOptions): Promise<number> {
+  const scan = deletionScanOf(span)
+  await expectNoBucketValues(core, span, call)
   let deleted = 0
   try {
-    for (const visible of visibleSpans(deletionScanOf(span))) {
+    for (const visible of visibleSpans(scan)) {
       for await (const count of deletePages(core, visible, call)) deleted += count
     }
     return deleted
@@ -32,13 +35,17 @@ export function deletionScanOf(options: SpanOptions): RowScan {
   const scan = rowScanOf({ ...options, keysOnly: true })
   expectBoundOutsideTables(scan.start)
   if (scan.end !== null) expectBoundOutsideTables(scan.end)
-  const { prefix, start, end, keyType } = options
-  const isGiven = (bound: unknown) => bound !== undefined && Object(bound).length !== 0
-  if (isGiven(prefix) || (isGiven(start) && isGiven(end)) || keyType !== undefined) return scan
+  if (isBounded(options) || options.keyType !== undefined) return scan
   throw new HoldfastError(
     'INVALID_ARGUMENT',
     'deleting a span of keys needs a non-empty prefix, or both start and end; to delete without a bound, also give the key type (keyType, or --key-type)',
   )
+}
+
+/** Whether a span has a non-empty prefix, or two non-empty bounds. */
+export function isBounded({ prefix, start, end }: Pick<SpanOptions, 'prefix' | 'start' | 'end'>): boolean {
+  const isGiven = (bound: unknown) => bound !== undefined && Object(bound).length !== 0
+  return isGiven(prefix) || (isGiven(start) && isGiven(end))
 }
 
 /** Deletes one page of keys per batch. Each page is read at the latest version, so no history has to be retained. */

@@ -13,6 +13,7 @@ import type { Row } from '../../common/protocol/rows.js'
 import { lowestBound, type Priority } from '../../common/protocol/transactions.js'
 import { SCANNED_ROWS_MAX } from '../../common/protocol/write.js'
 import type { ValueWrite } from '../../common/protocol/writes.js'
+import { expectNoBucketValues } from '../buckets/deletion-guard.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { decodeConditionError } from '../data/conditions.js'
 import type { RawOptions } from '../data/entries.js'
@@ -123,6 +124,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
       this.#deleting.add(scan)
       const keys: Key[] = []
       try {
+        await expectNoBucketValues(this.#deps.core, span, this.#deps.callOptions())
         for await (const rows of this.#scanRows(scan, false)) keys.push(...rows.map(({ key }) => key))
       } catch (error) {
         if ((error as HoldfastError).code !== 'TOO_LARGE') throw error

@@ -208,7 +208,7 @@ describe('watchers', () => {
       })
       onTestFinished(() => spy.mockRestore())
       const events = list.watchEvents()
-      await change(list, hosts[0]!.app.entity(List, 'a'))
+      await change(list, hosts[0]!.entity(List, 'a'))
       await cluster.clock.sleep(1_000)
       const [[first]] = await Promise.all([take(1, events), cluster.clock.sleep(1_000).then(() => list.add(3))])
       expect(first).toMatchObject({ events: [['added', 2]] })

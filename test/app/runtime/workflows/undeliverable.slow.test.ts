@@ -80,7 +80,7 @@ const CASES: readonly Case[] = [
     'an input of 200 kB for three steps',
     start('thrice', kB(200)),
     INPUT_TOO_LARGE,
-    { caller: 'ok', workflow: /takes \d+ bytes, but only 524288 are available/ },
+    { caller: 'ok', workflow: /takes \d+ bytes or more, but only 524288 are available/ },
   ],
   [
     'an input that looks like a reference',
