@@ -15,8 +15,9 @@ import { isBounded } from '../scans/delete-range.js'
 import { expectOutsideTransaction } from '../transactions/callback-scope.js'
 import type { CallOptions } from '../types.js'
 import { type BucketContext, callOf } from './context.js'
-import { infoOf, openValue } from './download.js'
+import { infoOf, openListed, openValue } from './download.js'
 import type { Head } from './layout.js'
+import { listHeads } from './listing.js'
 import { requestSweep, sweep } from './sweep.js'
 import type {
   Bucket,
@@ -35,8 +36,6 @@ import type {
 import { putHead, Upload } from './upload.js'
 
 const GET_BYTES_MAX = 1024 ** 3
-/** Heads can hold values, so a page takes up to 25 MiB. */
-const PAGE_HEADS = 100
 
 type Source = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
@@ -77,7 +76,8 @@ export class BucketClient implements Bucket {
 
   async getEntry<T>(key: BucketKey, options: BucketCallOptions = {}): Promise<BucketEntry<T> | undefined> {
     const head = await this.#readHead(key, options)
-    return head && this.#load<T>(key, head, options)
+    const stream = head && (await openValue(this.#context, key, head, options))
+    return stream && load<T>(stream)
   }
 
   async getStream(key: BucketKey, options: BucketCallOptions = {}): Promise<BucketStream | undefined> {
@@ -130,26 +130,18 @@ export class BucketClient implements Bucket {
   async *scan<T>(options: BucketScanOptions = {}): AsyncGenerator<BucketEntry<T>, void> {
     checkOptions('bucket.scan', options)
     const { db, layout } = this.#context
-    const { reverse, keysOnly, limit = Number.POSITIVE_INFINITY } = options
+    const { reverse = false, keysOnly, limit = Number.POSITIVE_INFINITY } = options
     if (limit !== Number.POSITIVE_INFINITY) expectArgument('limit', limit, 'a positive integer')
     const span = layout.heads(options)
     if (span === null) return
-    const call = callOf(options)
-    let remaining = limit
-    let cursor: string | null = null
-    do {
-      const query: object = { ...span, ...call, reverse, cursor, limit: Math.min(remaining, PAGE_HEADS) }
-      const page = await db.scanPage<Head>(query)
-      for (const head of page.entries) {
-        const key = layout.keyOfHead(head.key)
-        const entry = keysOnly ? { ...infoOf(key, head), value: undefined as T } : await this.#load<T>(key, head, call)
-        // A large value may have been deleted since the page was read.
-        if (entry === undefined) continue
-        remaining--
-        yield entry
-      }
-      cursor = page.cursor
-    } while (cursor !== null && remaining > 0)
+    const query = { ...span, reverse, limit }
+    if (keysOnly) {
+      for await (const head of db.scan<Head>({ ...query, ...callOf(options) }))
+        yield { ...infoOf(layout.keyOfHead(head.key), head), value: undefined as T }
+      return
+    }
+    for await (const { head, snapshot } of listHeads(this.#context, query, callOf(options)))
+      yield await load<T>(openListed(this.#context, layout.keyOfHead(head.key), head, snapshot))
   }
 
   async sweep(options: BucketSweepOptions = {}): Promise<{ deleted: number }> {
@@ -163,24 +155,6 @@ export class BucketClient implements Bucket {
     expectNoTransaction()
     checkOptions('call', options)
     return this.#context.db.getEntry<Head>(this.#context.layout.head(key), options)
-  }
-
-  async #load<T>(key: BucketKey, head: Entry<Head>, call: CallOptions): Promise<BucketEntry<T> | undefined> {
-    const stream = await openValue(this.#context, key, head, call)
-    if (stream === undefined) return undefined
-    if (stream.size > GET_BYTES_MAX) {
-      await stream.close()
-      throw new HoldfastError('TOO_LARGE', `${formatArgument(key)} has ${stream.size} bytes; read it with getStream`)
-    }
-    const bytes = new Uint8Array(stream.size)
-    let offset = 0
-    for await (const part of stream) {
-      bytes.set(part, offset)
-      offset += part.length
-    }
-    const { size, version, codec, expiresAt } = stream
-    const value = decodeValue(bytes, codec) as T
-    return { key, size, version, codec, value, ...(expiresAt !== undefined && { expiresAt }) }
   }
 
   /** Any write may leave parts behind, even a small or a failed one. */
@@ -213,6 +187,23 @@ export class BucketClient implements Bucket {
       throw error
     }
   }
+}
+
+async function load<T>(stream: BucketStream): Promise<BucketEntry<T>> {
+  const { key } = stream
+  if (stream.size > GET_BYTES_MAX) {
+    await stream.close()
+    throw new HoldfastError('TOO_LARGE', `${formatArgument(key)} has ${stream.size} bytes; read it with getStream`)
+  }
+  const bytes = new Uint8Array(stream.size)
+  let offset = 0
+  for await (const part of stream) {
+    bytes.set(part, offset)
+    offset += part.length
+  }
+  const { size, version, codec, expiresAt } = stream
+  const value = decodeValue(bytes, codec) as T
+  return { key, size, version, codec, value, ...(expiresAt !== undefined && { expiresAt }) }
 }
 
 function expectNoTransaction(): void {

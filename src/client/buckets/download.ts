@@ -49,6 +49,20 @@ async function openInSnapshot(context: BucketContext, key: BucketKey, parts: Row
   }
 }
 
+/** Opens a value in a snapshot that has its parts, if it has any, and leaves that snapshot open. */
+export function openListed(
+  context: DownloadContext,
+  key: BucketKey,
+  head: Entry<Head>,
+  snapshot: Snapshot | null,
+): BucketStream {
+  const borrowed: PartSource | null = snapshot && {
+    getMany: (keys, options) => snapshot.getMany(keys, options),
+    close: async () => {},
+  }
+  return new Download(context, key, head, borrowed)
+}
+
 /** Reads the bytes of a value as of a snapshot that covers its bucket, and leaves that snapshot open. */
 export async function readInSnapshot(
   snapshot: Snapshot,
@@ -57,8 +71,7 @@ export async function readInSnapshot(
 ): Promise<Uint8Array | undefined> {
   const head = await snapshot.getEntry<Head>(layout.head(key))
   if (head === undefined) return undefined
-  const borrowed: PartSource = { getMany: (keys, options) => snapshot.getMany(keys, options), close: async () => {} }
-  const download = new Download({ layout, settings: BUCKET_SETTINGS }, key, head, borrowed)
+  const download = openListed({ layout, settings: BUCKET_SETTINGS }, key, head, snapshot)
   return Buffer.concat(await Array.fromAsync(download))
 }
 

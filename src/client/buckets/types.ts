@@ -209,8 +209,10 @@ export interface Bucket {
     options?: BucketChangeOptions,
   ): Promise<{ updated: boolean; version: number }>
   /**
-   * Iterates over entries in key order, loading one large value at a time. Each is whole, but they do not form a
-   * snapshot.
+   * Iterates over entries in key order, loading one large value at a time. All are from one moment, even if they are
+   * replaced or deleted meanwhile.
+   *
+   * @throws HoldfastError `COMPACTED` as for `db.scan`.
    */
   scan<T = unknown>(options?: BucketScanOptions): AsyncIterable<BucketEntry<T>>
   /**

@@ -10,6 +10,7 @@ import type { Principal } from '../../../src/common/access/principal.js'
 import type { Dialer } from '../../../src/common/grpc/dialer.js'
 import { UnaryService } from '../../../src/server/unary.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
+import { bytesOf } from './bucket-fixture.js'
 import { failure, onThreeRanges, putAll, show } from './three-ranges.js'
 
 const sum = (values: readonly unknown[]) => values.reduce<number>((total, value) => total + Number(value ?? 0), 0)
@@ -189,6 +190,28 @@ describe('a scan whose loop changes what lies ahead', () => {
         await accounts.in(db).put({ id: 249, balance: -1 })
       }
       expect(rows).toEqual(IDS.map((id) => ({ id, balance: id })))
+    })(),
+  )
+
+  it.each([
+    { what: 'many keys', count: 150, size: 1, options: { keysOnly: true } },
+    { what: 'many small values', count: 150, size: 1, options: {} },
+    { what: 'large values', count: 3, size: 300_000, options: {} },
+    { what: 'large values, up to a limit', count: 3, size: 300_000, options: { limit: 2 } },
+    { what: 'large values, in reverse', count: 3, size: 300_000, options: { limit: 2, reverse: true } },
+  ])('returns $what of a bucket as they were', ({ count, size, options }) =>
+    onThreeRanges(async ({ db }) => {
+      const bucket = db.bucket(['files'])
+      const names = Array.from({ length: count }, (_, at) => `${1_000 + at}`)
+      await Promise.all(names.map((name) => bucket.put(name, bytesOf(size))))
+      const found = []
+      for await (const { key } of bucket.scan(options)) {
+        found.push(key)
+        if (found.length > 1) continue
+        await Promise.all(names.map((name) => bucket.delete(name)))
+        await bucket.sweep()
+      }
+      expect(found).toEqual((options.reverse ? names.toReversed() : names).slice(0, options.limit))
     })(),
   )
 })
