@@ -64,8 +64,8 @@ services:
     entrypoint: [sh, -ec]
     command:
       - |
-        holdfast cert create certs --node all=holdfast-0,holdfast-1,holdfast-2 --host saver=backup-follow --user prometheus
-        holdfast cert create certs --host runner=runner,localhost
+        holdfast cert create certs --node all=holdfast-0,holdfast-1,holdfast-2 --user prometheus
+        holdfast cert create certs --apps '*' --host runner=runner,localhost --host saver=backup-follow
         for app in $$APPS; do holdfast cert create certs --apps $$app --host $$app=runner,localhost; done
         holdfast cert renew certs
         cp certs/node-all/* /etc/holdfast/certs/

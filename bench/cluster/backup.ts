@@ -70,7 +70,7 @@ await runCommand(
     let version = 0
     for (const kind of ['full', 'incremental']) {
       const output = await timed(`${kind} backup`, () =>
-        runCli(['backup', 'create', location, '--json', '-e', cluster.endpoints.join()]),
+        runCli(['backup', 'create', location, '--backup-key', 'none', '--json', '-e', cluster.endpoints.join()]),
       )
       const backup = JSON.parse(output) as { version: number; records: number; bytes: number }
       console.log(`  ${backup.records} records, ${(backup.bytes / MiB).toFixed(1)} MiB`)

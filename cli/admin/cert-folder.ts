@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { readdir, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ROOT } from '../../src/common/access/policy.js'
@@ -10,7 +11,7 @@ import {
   type KeyPair,
   parseCertificate,
 } from '../../src/common/security/ca.js'
-import { CERTIFICATE_FILES, isAppUri, readIfExists } from '../../src/common/security/certificates.js'
+import { CERTIFICATE_FILES, readIfExists } from '../../src/common/security/certificates.js'
 import { makeDurableDirectory, syncDirectory } from '../../src/store/storage/directories.js'
 
 const DAY_MS = 86_400_000
@@ -30,13 +31,14 @@ export interface IssueOptions {
  * root user. Returns every certificate in the folder, old and new.
  */
 export async function issueCertificates(folder: string, options: IssueOptions) {
+  await makeDurableDirectory(folder)
   const existing = await readCertificates(folder)
   if (options.renew && existing.length === 0)
     throw invalidArgument('the folder', folder, 'a folder with certificates from `holdfast cert create`')
   const ca = await loadOrCreateCa(join(folder, 'authority'), options.cluster, existing.length === 0)
   const root: CertificateRequest[] = existing.length === 0 ? [{ kind: 'user', name: ROOT, hosts: [] }] : []
   const pathOf = ({ kind, name }: CertificateRequest) => join(folder, `${kind}-${name}`)
-  const subjects = options.subjects.map((subject) => withEarlierApps(subject, existing))
+  const { subjects } = options
   const wanted = new Map([...root, ...(options.renew ? existing : []), ...subjects].map((each) => [pathOf(each), each]))
   await replaceFiles(join(folder, 'client'), { [CERTIFICATE_FILES.ca]: ca.cert })
   for (const [path, subject] of wanted) {
@@ -54,15 +56,8 @@ export async function issueCertificates(folder: string, options: IssueOptions) {
   }))
 }
 
-/** Issuing a certificate again, for example with another address, must not make it valid for all apps. */
-function withEarlierApps(subject: CertificateRequest, existing: readonly CertificateRequest[]): CertificateRequest {
-  const earlier = existing.find(({ kind, name }) => kind === subject.kind && name === subject.name)
-  if (earlier === undefined || subject.hosts.some(isAppUri)) return subject
-  return { ...subject, hosts: [...subject.hosts, ...earlier.hosts.filter(isAppUri)] }
-}
-
-async function readCertificates(folder: string) {
-  await makeDurableDirectory(folder)
+export async function readCertificates(folder: string) {
+  if (!existsSync(folder)) return []
   const subfolders = (await readdir(folder, { withFileTypes: true })).filter(
     (each) => each.isDirectory() && /^(node|host|user)-/.test(each.name),
   )

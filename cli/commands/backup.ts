@@ -10,7 +10,7 @@ import { BackupJob, type BackupResult } from '../../src/server/backup/backup-job
 import { addToSummary, emptySummary } from '../../src/server/backup/chunks.js'
 import type { BackupSource } from '../../src/server/backup/source.js'
 import { BackupKey, generateBackupKey } from '../../src/server/backup/stores/key.js'
-import { type BackupKeyOptions, withRepository } from '../../src/server/backup/stores/open.js'
+import { type BackupKeyOptions, expectKeyForBackup, withRepository } from '../../src/server/backup/stores/open.js'
 import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { addressList, type ClusterOptions, duration, integer } from '../input/arguments.js'
@@ -81,7 +81,8 @@ function createCommand(context: Context): Command {
     details: `
 The backup contains every write that was acknowledged before the command began, and all users and
 roles. The first backup in a location is full, and later ones are incremental. A backup that fails
-or is killed does not affect the others. With TLS, the command needs the "backup" permission.`,
+or is killed does not affect the others. With TLS, the command needs the "backup" permission.
+--backup-key is required; "none" writes unencrypted backups.`,
     examples: [
       'holdfast backup create /mnt/backups/shop --backup-key backup.key',
       'holdfast backup create s3://backups/shop --backup-key backup.key --follow',
@@ -116,7 +117,7 @@ function createBackup(context: Context, location: string, flags: CreateFlags): P
   const print = (result: BackupResult) =>
     writeLine(terminal, flags.json ? JSON.stringify(summarize(result)) : formatBackup(result))
   const note = (text: string) => terminal.note(`${new Date().toISOString()} ${text}\n`)
-  warnIfUnencrypted(terminal, flags)
+  expectKeyForBackup(flags)
   return withRepository(location, flags, (repository) =>
     withCluster(context, flags, (db) =>
       interruptible(async (signal) => {

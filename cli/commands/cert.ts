@@ -14,6 +14,7 @@ import { type OutputOptions, type Terminal, writeJson, writeResult } from '../ou
 
 const DAY_MS = 86_400_000
 const VALID_DAYS = 365
+const ALL_APPS = '*'
 
 interface CertFlags extends OutputOptions, Partial<Record<CertificateRequest['kind'], CertificateRequest[]>> {
   readonly apps?: readonly string[]
@@ -32,9 +33,8 @@ export function certCommand({ terminal }: Context): Command {
   client      only ca.crt, for users who log in with a password
   authority   the CA, which can issue any certificate: keep it off the cluster's machines
 
-Pass --apps for the certificates of an app and of its runners. Without it, a host certificate is valid
-for all apps, so its holder can pose as any host at its addresses. A certificate that you issue again
-keeps its apps, unless you name others.`,
+A new host certificate needs --apps. With --apps '*' it is valid for all apps, so its holder can pose as
+any host at its addresses. A certificate that you issue again keeps its apps, unless you name others.`,
     examples: [
       'holdfast cert create certs --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3,db.example.org',
       "holdfast cert create certs --user ann --host 'shop=*.shop.example.org' --apps shop",
@@ -51,7 +51,7 @@ keeps its apps, unless you name others.`,
       'likewise for an app host or console; the name is also its user name',
       subjectParser('host'),
     )
-    .option('--apps <name,…>', 'make the --host certificates valid only for these apps', parseApps)
+    .option('--apps <name,…>', "the apps for which the --host certificates are valid, or '*' for all", parseApps)
     .option('--user <name>', 'a user', subjectParser('user'))
     .option('--cluster <name>', 'the cluster name in the certificates of a new CA (default: holdfast)')
     .addOption(expiresInOption())
@@ -108,12 +108,13 @@ const expiresInOption = () =>
     .default(VALID_DAYS * DAY_MS, `${VALID_DAYS}d`)
 
 async function issueAndPrint(terminal: Terminal, folder: string, flags: CertFlags): Promise<void> {
-  const { node = [], host = [], user = [], apps = [], expiresIn, cluster, renew } = flags
-  if (apps.length > 0 && host.length === 0)
+  const { node = [], host = [], user = [], apps, expiresIn, cluster, renew } = flags
+  if (apps !== undefined && host.length === 0)
     throw new HoldfastError('INVALID_ARGUMENT', `--apps ${apps} applies only to --host; add --host NAME=ADDRESS,…`)
   if (cluster !== undefined) expectAccessName('the cluster', cluster)
-  const { issueCertificates } = await import('../admin/cert-folder.js')
-  const hostsOfApps = host.map((each) => ({ ...each, hosts: [...each.hosts, ...apps.map(appUri)] }))
+  const { issueCertificates, readCertificates } = await import('../admin/cert-folder.js')
+  const existing = await readCertificates(folder)
+  const hostsOfApps = host.map((each) => ({ ...each, hosts: [...each.hosts, ...appUrisOf(each.name, apps, existing)] }))
   const certificates = await issueCertificates(folder, {
     cluster,
     renew,
@@ -131,6 +132,15 @@ async function issueAndPrint(terminal: Terminal, folder: string, flags: CertFlag
   await writeResult(terminal, flags, certificates, table(headings, rows))
 }
 
+/** Returns the URIs that limit a host certificate to its apps. A certificate without any is valid for all apps. */
+function appUrisOf(host: string, apps: CertFlags['apps'], existing: readonly CertificateRequest[]): string[] {
+  if (apps !== undefined) return apps.includes(ALL_APPS) ? [] : apps.map(appUri)
+  const earlier = existing.find(({ kind, name }) => kind === 'host' && name === host)
+  if (earlier !== undefined) return earlier.hosts.filter(isAppUri)
+  const advice = `name its apps, or pass --apps '${ALL_APPS}' to let its holder pose as a host of any app`
+  throw new HoldfastError('INVALID_ARGUMENT', `the new host certificate ${host} needs --apps: ${advice}`)
+}
+
 function describeApps({ kind, hosts }: CertificateRequest): string {
   if (kind !== 'host') return '-'
   const apps = hosts.filter(isAppUri).map((uri) => uri.slice(appUri('').length))
@@ -139,10 +149,15 @@ function describeApps({ kind, hosts }: CertificateRequest): string {
 
 /** Refuses a repeated --apps. Users would expect each to apply to the next --host, but every certificate would get all apps. */
 function parseApps(text: string, previous?: readonly string[]): string[] {
-  if (previous === undefined) return commaList(text).map(appName)
-  throw new InvalidArgumentError(
-    'Expected --apps once, because it applies to every --host. Run one command for each app.',
-  )
+  if (previous !== undefined) {
+    throw new InvalidArgumentError(
+      'Expected --apps once, because it applies to every --host. Run one command for each app.',
+    )
+  }
+  if (text === ALL_APPS) return [ALL_APPS]
+  const names = commaList(text)
+  if (names.includes(ALL_APPS)) throw new InvalidArgumentError(`Expected either names or '${ALL_APPS}'.`)
+  return names.map(appName)
 }
 
 /** Returns the parser of --node, --host or --user, which collects the values of a repeated flag. */

@@ -214,7 +214,7 @@ describe.skipIf(noDisks !== null)('on a file system of its own (needs root and l
     const disk = await LoopDisk.create({ directory: folder, name: 'disk', mebibytes: 320 })
     onTestFinished(() => disk.remove())
     const [location, data] = [join(disk.mountPoint, 'backups'), join(disk.mountPoint, 'data')]
-    const backup = ['backup', 'create', location, '--full', '-e', cluster.endpoints.join()]
+    const backup = ['backup', 'create', location, '--backup-key', 'none', '--full', '-e', cluster.endpoints.join()]
     const restore = ['backup', 'restore', location, '--backup-key', 'none', '--data-dir', data]
     const parts = () => readdirSync(join(location, 'chunks')).length
     const cutPower = async (argv: string[], isDue: () => boolean) => {

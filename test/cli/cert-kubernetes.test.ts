@@ -68,7 +68,7 @@ describe('holdfast cert kubernetes', () => {
   })
 
   it('adds the names that a certificate lacks, and keeps its others', async () => {
-    await cert('create', '--host app-shop=shop.example.com')
+    await cert('create', '--apps shop --host app-shop=shop.example.com')
     const certificate = new X509Certificate(decode((await secretsFor())['holdfast-app-shop'], 'tls.crt'))
     const names = ['shop.example.com', 'holdfast-app-shop.prod.svc', '10-244-0-7.prod.pod.cluster.local']
     expect(names.filter((name) => certificate.checkHost(name) === undefined)).toEqual([])

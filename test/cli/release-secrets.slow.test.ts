@@ -97,7 +97,7 @@ describe('even in a folder that the code names, a release lacks the output of', 
     'auth export',
     'debug',
     'workflow journal greet/1 --app shop',
-    'backup create PATH',
+    'backup create PATH --backup-key none',
     'backup create-key PATH',
     'env create-key PATH',
   ])('holdfast %s', async (command) => {

@@ -202,7 +202,7 @@ describe.skipIf(programs === undefined)('a copy in PostgreSQL (needs its server)
   })
 
   it('refuses to go on after a restore, even if that has lost only one batch', async () => {
-    await run('holdfast backup create ~/backups')
+    await run('holdfast backup create ~/backups --backup-key none')
     const saved = new Map(model)
     await pay('lost')
     await expectEqualCopy()

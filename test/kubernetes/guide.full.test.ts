@@ -191,7 +191,7 @@ describe.skipIf(problem !== null)(title, () => {
 
     it('is kept by an Ingress, and cannot be forged', async () => {
       await operator.run(`
-        holdfast cert create public-certs --host shop=shop.example.com
+        holdfast cert create public-certs --apps shop --host shop=shop.example.com
         kubectl create secret tls shop-example-com --cert public-certs/host-shop/tls.crt --key public-certs/host-shop/tls.key
         kubectl create -f - <<< '{ "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
           "metadata": { "name": "nginx" }, "spec": { "controller": "k8s.io/ingress-nginx" } }'

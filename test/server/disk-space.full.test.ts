@@ -91,7 +91,8 @@ it.skipIf(!canMount).each([[[400]], [[400, 400, 400]], [[300, 520, 520]]])(
     const scanned: unknown[] = []
     for await (const { key } of db.scan({ prefix: 'row ' })) scanned.push(key)
     expect(scanned).toEqual(keys.sort())
-    const backup = await runHoldfast('backup', 'create', join(await fixture.folder(), 'backup'), '-e', first.client)
+    const location = join(await fixture.folder(), 'backup')
+    const backup = await runHoldfast('backup', 'create', location, '--backup-key', 'none', '-e', first.client)
     expect(backup.code, backup.err).toBe(0)
     while (keys.length > 0) await Promise.all(keys.splice(0, 1_000).map((key) => db.delete(key)))
 

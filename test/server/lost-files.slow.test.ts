@@ -94,7 +94,8 @@ describe('with real nodes', () => {
     const location = join(await fixture.folder(), 'backups')
     const endpoints = ['--endpoints', nodes[0]!.client]
     expect(await runHoldfast('status', ...endpoints)).toMatchObject({ code: 3, out: expect.stringContaining('backup') })
-    expect(await runHoldfast('backup', 'create', location, ...endpoints)).toMatchObject({ code: 0 })
+    const backup = await runHoldfast('backup', 'create', location, '--backup-key', 'none', ...endpoints)
+    expect(backup).toMatchObject({ code: 0 })
     await Promise.all(nodes.map((node) => node.stop({ drain: false })))
     const restored = await fixture.node()
     await restoreNode({ location, backupKey: 'none', dataDir: restored.directory, peers: [restored.peer] })

@@ -136,7 +136,8 @@ class RollingUpgrade {
     const { cluster, environment, folder, old, templates } = this.#setup
     const deployed = ['shop', ...templates.map(({ name }) => name)]
     const hosts = ['runner', 'site', ...deployed].flatMap((name) => ['--host', `${name}=127.0.0.1`])
-    await runCli(['cert', 'create', cluster.certs!, ...hosts, '--user', 'backend'], old.build)
+    const apps = ['site', ...deployed].join()
+    await runCli(['cert', 'create', cluster.certs!, '--apps', apps, ...hosts, '--user', 'backend'], old.build)
     for (const app of deployed)
       await cp(join(cluster.certs!, `host-${app}`), join(folder, 'apps', app), { recursive: true })
     await runCli(['env', 'create-key', join(folder, 'secrets.key')], old.build)

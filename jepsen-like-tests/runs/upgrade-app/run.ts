@@ -29,6 +29,7 @@ import { Traffic } from './traffic.js'
 
 const AS_CI = { user: 'user-ci' }
 const AS_SAVER = { user: 'user-saver' }
+const CREATE_BACKUP = ['backup', 'create', '--backup-key', 'none']
 const LOCK = ['work', 'lock']
 
 interface Options {
@@ -127,13 +128,13 @@ class AppUpgrade {
     const callers = this.#oldCallers
     this.#checks.begin('writing data and backups with the old release')
     await this.#checks.work('open', ENTITIES, callers, 'old')
-    await this.#environment.cli(old, ['backup', 'create', this.#backups], AS_SAVER)
+    await this.#environment.cli(old, [...CREATE_BACKUP, this.#backups], AS_SAVER)
     for (const { app } of callers) await app.schedule('yearly').pause()
     await this.#checks.work('open', RUNS, callers, 'old')
     this.#expiresAt = await writeRows(callers[0]!)
     await writeBucket(callers[0]!)
     // A copy of the location keeps the chain as the old build has left it.
-    await this.#environment.cli(old, ['backup', 'create', this.#backups], AS_SAVER)
+    await this.#environment.cli(old, [...CREATE_BACKUP, this.#backups], AS_SAVER)
     await cp(this.#backups, `${this.#backups}-old`, { recursive: true })
   }
 
@@ -205,7 +206,7 @@ class AppUpgrade {
     const callers = await Caller.ofApps(environment, current)
     await checks.work('open', RUNS, callers, 'new')
     await checks.run('an incremental backup', async () => {
-      assert.match(await environment.cli(current, ['backup', 'create', this.#backups], AS_SAVER), /incremental/)
+      assert.match(await environment.cli(current, [...CREATE_BACKUP, this.#backups], AS_SAVER), /incremental/)
       await runCli(['backup', 'verify', this.#backups])
     })
     for (const caller of callers) await caller.close()

@@ -67,7 +67,7 @@ beforeAll(async () => {
   db = await cluster.connect({ timeout: '1m' })
   await db.auth.putRole('analyst', ['inspect:shop/*', 'read:["$table","orders",*]'])
   await db.auth.putUser('analyst', { roles: ['analyst'], password: PASSWORD })
-  await new CliHarness().run(['cert', 'create', cluster.certs!, '--host', 'shop=127.0.0.1'])
+  await new CliHarness().run(['cert', 'create', cluster.certs!, '--apps', '*', '--host', 'shop=127.0.0.1'])
   await db.auth.putRole('shop', ['host:shop', 'host:damaged', 'read:["$table",*]', 'write:["$table",*]'])
   await db.auth.putUser('shop', { roles: ['shop'] })
   hostDb = await cluster.connect({ certs: certsOf('host-shop'), timeout: '1m' })

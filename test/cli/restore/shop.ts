@@ -16,8 +16,11 @@ export async function startShop() {
   const app = await createApp(db, { name: 'shop', modules: [Cart], timeout: '1m', watchdogTimeout: 0, logger })
   await users.migrate(db)
   const cli = new CliHarness((options) => connect({ ...options, endpoints }))
-  /** No argument may contain a space. */
-  const holdfast = (line: string, input?: string) => cli.run(line.split(' '), input)
+  /** No argument may contain a space. The shop's backups are unencrypted. */
+  const holdfast = (line: string, input?: string) => {
+    const keyFlags = line.startsWith('backup create ') ? ['--backup-key', 'none'] : []
+    return cli.run([...line.split(' '), ...keyFlags], input)
+  }
   const stop = async () => {
     await app.close()
     await cluster.stop()

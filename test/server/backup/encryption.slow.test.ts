@@ -217,7 +217,9 @@ describe.each([
     const { source, flag } = setup()
     const location = copyOf(source)
     const command = template.replace('CLUSTER', online()).replace('FOLDER', newFolder())
-    expect(await backup(`${command} ${location} ${flag}`)).toMatchObject(failure(message))
+    // `create` does not even look at the location unless it is told whether to encrypt.
+    const keyFlag = flag === '' && command.startsWith('create') ? '--backup-key none' : flag
+    expect(await backup(`${command} ${location} ${keyFlag}`)).toMatchObject(failure(message))
     expect(filesIn(location)).toEqual(filesIn(source))
   })
 })
@@ -229,6 +231,27 @@ it.each(['restore --data-dir FOLDER', 'restore-data --prefix customers/ CLUSTER'
     expect(await backup(`${command} ${OLD_BACKUP}`)).toMatchObject(failure(/a restore needs the --backup-key/))
   },
 )
+
+it.each(['create', 'create --full', 'create --follow'])(
+  '%s writes nothing if the key was forgotten',
+  async (command) => {
+    const location = newFolder()
+    expect(await backup(`${command} ${location} ${online()}`)).toMatchObject(failure(/a backup needs a --backup-key/))
+    expect(filesIn(location)).toEqual([])
+  },
+)
+
+it.each([
+  ['the flag', '--backup-key none', undefined],
+  ['the variable', '', 'none'],
+])('the key `none` in %s writes backups that can be listed, verified and pruned without it', async (_, flag, value) => {
+  const location = newFolder()
+  vi.stubEnv('HOLDFAST_BACKUP_KEY', value)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  await succeeds(`create ${location} ${flag} ${online()}`)
+  vi.unstubAllEnvs()
+  for (const command of ['list', 'verify', 'prune --retention 1s']) await succeeds(`${command} ${location}`)
+})
 
 it("restore-data refuses another cluster's backups under the same key", async () => {
   const staging = new ServerFixture()

@@ -14,7 +14,7 @@ it('after a restore at one of the old addresses, old clients, watchers and curso
   const old = await fixture.connect([node])
   await old.put('a', 1)
   const location = join(await fixture.folder(), 'backups')
-  await runHoldfast('backup', 'create', location, '--endpoints', node.client)
+  await runHoldfast('backup', 'create', location, '--backup-key', 'none', '--endpoints', node.client)
   const batches = old.watch()[Symbol.asyncIterator]()
   const { cursor } = (await batches.next()).value!
 

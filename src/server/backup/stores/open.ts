@@ -20,6 +20,14 @@ export function keyFileOf({ backupKey }: BackupKeyOptions): string | null {
   return backupKey === undefined || backupKey === NO_KEY ? null : backupKey
 }
 
+/** A forgotten key must not write all data, and the hashes of passwords, in the clear. */
+export function expectKeyForBackup({ backupKey }: BackupKeyOptions): void {
+  if (backupKey !== undefined) return
+  const risk = 'or whoever has access to the location can read it, and edit it unnoticed'
+  const advice = `Create one with \`holdfast backup create-key\`. For unencrypted backups, pass --backup-key ${NO_KEY}`
+  throw new HoldfastError('FAILED_PRECONDITION', `a backup needs a --backup-key, ${risk}. ${advice}`)
+}
+
 /** A restore must not trust unencrypted backups just because its key was forgotten (decision 0235). */
 export function expectKeyForRestore({ backupKey }: BackupKeyOptions): void {
   if (backupKey !== undefined) return

@@ -21,7 +21,9 @@ let cluster: LocalCluster
 
 const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
 async function backup(verb: string, ...options: string[]): Promise<void> {
-  expect(await cli.run(['backup', verb, join(folder, 'backups'), ...options])).toMatchObject({ exit: 0 })
+  expect(await cli.run(['backup', verb, join(folder, 'backups'), '--backup-key', 'none', ...options])).toMatchObject({
+    exit: 0,
+  })
 }
 
 async function filesWithSecret(pattern: RegExp): Promise<string[]> {
