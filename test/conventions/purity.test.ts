@@ -29,6 +29,7 @@ const PORT_MODULES = [
 /** SHA-256 is a pure function, and reducers and commands, which have no ports, need it. */
 const HASH_MODULES = [
   'src/app/model/entity/values/checked-hash.ts',
+  'src/app/model/entity/values/dropped-fields.ts',
   'src/app/model/workflow/state/digest.ts',
   'src/app/model/entity/values/escaped-name.ts',
 ]

@@ -1,5 +1,6 @@
 /** Validates what clients send. All transports go through here, and a value without a schema is refused (decision 0178). */
 import { HoldfastError } from '../../common/base/errors.js'
+import { FORMAT_OF_0_9 } from '../../common/base/library.js'
 import { type Schema, ValidationError } from '../../common/base/schema.js'
 import {
   type CheckedMessage,
@@ -7,6 +8,7 @@ import {
   checkedMessageOf,
   hasKeptAll,
 } from '../model/entity/values/checked-hash.js'
+import { droppedFieldsOf } from '../model/entity/values/dropped-fields.js'
 import { findDifference, isEqualValue } from '../model/entity/values/equality.js'
 import { validate, validateArguments } from '../model/entity/values/schema.js'
 import type { Access } from './access.js'
@@ -41,7 +43,8 @@ export function validateClientArguments(
   const parsed = parse(access, `the arguments of ${name}`, args, parseArguments)
   if (parsed.expectRepeatable === undefined || hasKeptAll(args, parsed.input)) return parsed
   const { expectRepeatable, wasRead } = trackReading(parsed)
-  const checkedHash = () => (wasRead() ? checkedHashOf(parsed.input.slice(0, args.length)) : undefined)
+  const values = parsed.input.slice(0, args.length)
+  const checkedHash = () => (wasRead() ? checkedHashOf(values) : droppedFields(access, args, values))
   return { input: parsed.input, expectRepeatable, checkedHash }
 }
 
@@ -51,7 +54,7 @@ export interface ClientValue {
   readonly sent: unknown
   /** What the handler will get, and what the rules therefore see. */
   readonly parsed: ParsedInput
-  /** Returns the hash of an input, if a rule has read it. The run may have another schema than this server. */
+  /** Returns what the run's own schema must agree with: the input's hash if a rule has read it, or else its dropped fields. */
   checkedHash(): string | undefined
   /** The same for a signal or an update. */
   checkedMessage(): CheckedMessage | undefined
@@ -67,7 +70,7 @@ export function validateClientValue(
     if (schema !== undefined || copy === undefined) return validate(what, schema, copy)
     throw new ValidationError(what, [{ path: [], message: 'expected nothing, because it has no schema' }])
   }
-  const accept = (sent: unknown) => clientValueOf(sent, parse(access, what, sent, parseValue))
+  const accept = (sent: unknown) => clientValueOf(access, sent, parse(access, what, sent, parseValue))
   try {
     return accept(value)
   } catch (error) {
@@ -80,14 +83,21 @@ export function validateClientValue(
   }
 }
 
-function clientValueOf(sent: unknown, parsed: ParsedInput): ClientValue {
+function clientValueOf(access: Access, sent: unknown, parsed: ParsedInput): ClientValue {
   const { expectRepeatable, wasRead } = trackReading(parsed)
   return {
     sent,
     parsed: { input: parsed.input, expectRepeatable },
-    checkedHash: () => (wasRead() ? checkedHashOf(parsed.input) : undefined),
-    checkedMessage: () => (wasRead() ? checkedMessageOf(sent, parsed.input) : undefined),
+    checkedHash: () => (wasRead() ? checkedHashOf(parsed.input) : droppedFields(access, sent, parsed.input)),
+    checkedMessage: () =>
+      wasRead() ? checkedMessageOf(sent, parsed.input) : droppedFields(access, sent, parsed.input),
   }
+}
+
+/** A host of 0.8.0 would take the description for a hash, and refuse the call. */
+function droppedFields({ shared }: Access, sent: unknown, parsed: unknown): string | undefined {
+  const dropped = droppedFieldsOf(sent, parsed)
+  return dropped !== undefined && shared.format() >= FORMAT_OF_0_9 ? dropped : undefined
 }
 
 /** `expectRepeatable` is called whenever a rule has read the input. */

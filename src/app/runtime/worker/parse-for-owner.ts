@@ -46,8 +46,9 @@ export async function buildForOwner(
 ): Promise<BuiltByWorker> {
   const build = (value: unknown) =>
     callSchema(ports, { type, id, task }, () => {
-      const { graph, hashInput } = buildWith(code, value)
-      return { graph: graphWithDeploy(graph, deploy), inputHash: hashInput() }
+      const { graph, summarizeInput } = buildWith(code, value)
+      const { hash, droppedFields } = summarizeInput()
+      return { graph: graphWithDeploy(graph, deploy), inputHash: hash, ...(droppedFields && { droppedFields }) }
     })
   const buildStart = async (): Promise<BuiltStart> => {
     if (!isLargeValue(input)) return { input: undefined, ...(await build(input)) }

@@ -7,7 +7,7 @@ import { openApp, post } from '../fixtures.js'
 
 const Payment = z.object({ cents: z.number() })
 const WithBonus = Payment.extend({ bonus: z.number().optional() })
-const authorize: AccessRule = ({ input }) => Object(input).bonus === undefined
+const refuseBonus: AccessRule = ({ input }) => Object(input).bonus === undefined
 const POLL = { timeout: 20_000 }
 
 let cluster: LocalCluster
@@ -29,8 +29,10 @@ function payoutOf(input: z.ZodType) {
 class Shop {
   host!: RunningApp
   readonly #name: string
+  readonly #authorize: AccessRule
 
-  constructor() {
+  constructor(authorize: AccessRule = refuseBonus) {
+    this.#authorize = authorize
     apps++
     this.#name = `shop-${apps}`
     onTestFinished(() => this.host.close())
@@ -51,7 +53,7 @@ class Shop {
       operations: ['start'],
       signals: ['unread'],
       reuseId: 'ifEnded',
-      authorize,
+      authorize: this.#authorize,
       authorizeId: () => true,
     })
     const api = this.host.httpHandler({ authenticate: () => 'ann', expose: [exposed] })
@@ -95,6 +97,10 @@ describe.each(Object.entries(PLACES))('%s', (_, isRefused) => {
     expect(await isRefused(new Shop(), { cents: 1, bonus: 1_000 }, WithBonus)).toBe(true)
   })
 
+  it('does not get a field that the gateway has dropped, although no rule has read the input', async () => {
+    expect(await isRefused(new Shop('everybody'), { cents: 1, bonus: 1_000 }, WithBonus)).toBe(true)
+  })
+
   it('gets a new default, if the rule has seen all that was sent', async () => {
     const shop = new Shop()
     await isRefused(shop, { cents: 1 }, Payment.extend({ isGift: z.boolean().default(false) }))
@@ -116,7 +122,7 @@ it('lets a rule read the input of a graph that cannot be stored', async () => {
   const price = graph('price', { shards: 1, input }, (_, amount) => amount.format(amount.cents))
   const shop = new Shop()
   await shop.deploy(price)
-  const exposed = expose(price, { operations: ['start', 'result'], authorize })
+  const exposed = expose(price, { operations: ['start', 'result'], authorize: refuseBonus })
   const api = shop.host.httpHandler({ authenticate: () => 'ann', expose: [exposed] })
   const response = await api.fetch(new Request('http://localhost/-/runs/price?wait=20s', post(5)))
   expect(await response.text()).toContain('5 cents')

@@ -1,18 +1,19 @@
-// An access rule reads `input`, and the handler's schema is of another release or version than the rule's.
+// The handler's schema is of another release or version than that of the server whose access rule has admitted the call.
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { type AccessRule, entity, expose, workflow } from '../../../../src/app/index.js'
 import type { Client } from '../../../../src/browser/types.js'
-import { scenario } from '../../runtime/entities/fixtures.js'
+import { FORMAT_OF_0_9 } from '../../../../src/common/base/library.js'
+import { scenario, setAppFormat, upTo } from '../../runtime/entities/fixtures.js'
 import { codeOf, SocketWorld } from '../socket/fixtures.js'
 
 const Note = z.object({ text: z.string().trim() })
 const WithDefault = Note.extend({ isPublic: z.boolean().default(false) })
 const WithBonus = Note.extend({ bonus: z.number().optional() })
-const authorize: AccessRule = ({ input }) => !JSON.stringify([input]).includes('bonus')
+const refuseBonus: AccessRule = ({ input }) => !JSON.stringify([input]).includes('bonus')
 
 /** The app, with one schema for everything. Its handlers put what they get into `received`. */
-function appOf(schema: z.ZodType, received: unknown[], version = 1) {
+function appOf(schema: z.ZodType, received: unknown[], version = 1, authorize: AccessRule = refuseBonus) {
   const receive = (_: unknown, note: unknown) => received.push(note) && note
   const board = entity(
     'board',
@@ -91,11 +92,48 @@ describe.each(Object.entries(CALLS))('%s that a deploy makes the host parse diff
   })
 })
 
+describe.each(Object.entries(CALLS))('%s whose input no rule reads', (_, send) => {
+  it('does not reach a host that keeps a field which the gateway has dropped', () => {
+    const received: unknown[] = []
+    const served = appOf(Note, received, 1, 'everybody')
+    return withPage(appOf(WithBonus, received).modules, served, async (page, { fixture: { cluster, hosts } }) => {
+      const sent = send(page, { text: 'hi', bonus: 1_000 })
+      await cluster.clock.sleep(1_000)
+      expect(received).toEqual([])
+      await hosts[0]!.restart({ modules: served.modules })
+      await sent
+      await cluster.clock.sleep(500)
+      expect(received.at(-1)).toEqual({ text: 'hi' })
+    })
+  })
+
+  it('keeps working with a random default, a salted transform and fields that both drop', () => {
+    const received: unknown[] = []
+    const Random = Note.extend({ id: z.string().default(() => crypto.randomUUID()) })
+    const Salted = Random.transform(({ id, text }) => ({ id, digest: text + crypto.randomUUID() }))
+    const served = appOf(Salted, received, 1, 'everybody')
+    const unknown = Object.fromEntries(upTo(150).map((n) => [`f${n}`, n]))
+    return withPage(served.modules, served, async (page, world) => {
+      await send(page, { text: 'hi', ...unknown })
+      await world.sleep(500)
+      expect(received.at(-1)).toEqual({ id: expect.any(String), digest: expect.stringMatching(/^hi./) })
+    })
+  })
+})
+
+it('a field that no rule has read is passed on until the upgrade is finalized, as hosts of 0.8.0 need', () =>
+  withPage(appOf(WithBonus, []).modules, appOf(Note, [], 1, 'everybody'), async (page, world) => {
+    await setAppFormat(world.fixture.cluster, FORMAT_OF_0_9 - 1)
+    await world.fixture.hosts[0]!.restart()
+    await world.deploy()
+    expect(await CALLS['a command']!(page, { text: 'hi', bonus: 1 })).toEqual({ text: 'hi', bonus: 1 })
+  }))
+
 describe.each(Object.entries(MESSAGES))('%s for a run of version 1', (_, send) => {
   /** Returns what the run has received, or the code of the rejection. */
-  async function outcomeOf(first: z.ZodType, second: z.ZodType, note: unknown): Promise<unknown> {
+  async function outcomeOf(first: z.ZodType, second: z.ZodType, note: unknown, rule?: AccessRule): Promise<unknown> {
     const received: unknown[] = []
-    const served = appOf(second, [], 2)
+    const served = appOf(second, [], 2, rule)
     const old = appOf(first, received).modules
     let code: unknown
     await withPage(old, served, async (page, { fixture: { cluster, hosts } }) => {
@@ -150,5 +188,13 @@ describe.each(Object.entries(MESSAGES))('%s for a run of version 1', (_, send) =
     ['drops a field that the rule has read', Note, { text: 'hi', isPublic: true }],
   ])('is rejected if version 1 %s', async (_, first, note) => {
     expect(await outcomeOf(first, WithDefault, note)).toBe('VERSION_CHANGED')
+  })
+
+  it.each<[string, z.ZodType, unknown]>([
+    ['is rejected if version 1 keeps a field that the gateway has dropped', WithBonus, 'VERSION_CHANGED'],
+    ['arrives if version 1 drops more than the gateway', Note, { text: 'hi' }],
+  ])('that no rule reads %s', async (_, first, expected) => {
+    const note = { text: 'hi', isPublic: true, bonus: 1 }
+    expect(await outcomeOf(first, WithDefault, note, 'everybody')).toEqual(expected)
   })
 })

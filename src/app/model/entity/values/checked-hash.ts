@@ -6,6 +6,7 @@ import { hash } from 'node:crypto'
 import { encodeLargeValue } from '../../../../client/data/values.js'
 import { brandClass } from '../../../../common/base/brand.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { droppedFieldsOf, dropsAll, isDroppedFields } from './dropped-fields.js'
 import { isEqualValue, isRecord } from './equality.js'
 
 /** The host and the HTTP server run different releases. Nothing is stored of the call, so it can be retried. */
@@ -17,8 +18,26 @@ export class SchemaMismatchError extends HoldfastError {
 }
 brandClass(SchemaMismatchError, 'SchemaMismatchError')
 
+/** What a host compares of its own parse with that of the HTTP server. */
+export interface ParseSummary {
+  readonly hash: string
+  readonly droppedFields?: string | undefined
+}
+
+export function summarizeParse(sent: unknown, parsed: unknown): ParseSummary {
+  return { hash: checkedHashOf(parsed), droppedFields: droppedFieldsOf(sent, parsed) }
+}
+
+/** @param checked - The hash of the value if a rule has read it, and otherwise the fields that its schema has dropped. */
+export function fitsChecked(checked: string, own: ParseSummary): boolean {
+  return isDroppedFields(checked) ? dropsAll(own.droppedFields, checked) : checked === own.hash
+}
+
+/** What a signal or an update must fit: what a rule has read of it, or else the fields that its schema has dropped. */
+export type CheckedMessage = ReadMessage | string
+
 /** What an access rule has read of a signal or an update. A run of an older version has fewer defaults to add. */
-export interface CheckedMessage {
+interface ReadMessage {
   /** The hash of the parsed data, without the fields that the schema has added. */
   readonly sentFields: string
   /** Each name of an added field, with the hash of its values. */
@@ -27,7 +46,7 @@ export interface CheckedMessage {
   readonly hasHidden: boolean
 }
 
-export function checkedMessageOf(sent: unknown, parsed: unknown): CheckedMessage {
+export function checkedMessageOf(sent: unknown, parsed: unknown): ReadMessage {
   return { ...hashFields(sent, parsed), hasHidden: !hasKeptAll(sent, parsed) }
 }
 
@@ -36,6 +55,7 @@ export function checkedMessageOf(sent: unknown, parsed: unknown): CheckedMessage
  * missing. A field that the rule has not seen could be made of what was hidden from it, so it is allowed only if nothing was.
  */
 export function fitsCheckedMessage(checked: CheckedMessage, sent: unknown, parsed: unknown): boolean {
+  if (typeof checked === 'string') return dropsAll(droppedFieldsOf(sent, parsed), checked)
   const { sentFields, addedFields } = hashFields(sent, parsed)
   const seen = new Map(checked.addedFields)
   const fits = addedFields.every(([name, values]) => (seen.has(name) ? seen.get(name) === values : !checked.hasHidden))
@@ -51,7 +71,7 @@ export function hasKeptAll(sent: unknown, parsed: unknown): boolean {
   )
 }
 
-function hashFields(sentData: unknown, parsedData: unknown): Omit<CheckedMessage, 'hasHidden'> {
+function hashFields(sentData: unknown, parsedData: unknown): Omit<ReadMessage, 'hasHidden'> {
   // The fields are grouped by name, so that a default in each item of a long array takes only one hash.
   const added = new Map<string, unknown[]>()
   const add = (name: string, entry: unknown) => added.getOrInsert(name, []).push(entry)

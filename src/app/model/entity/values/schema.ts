@@ -9,13 +9,13 @@ import {
   ValidationError,
 } from '../../../../common/base/schema.js'
 import { protectPrototypes } from '../isolation/built-ins.js'
-import { checkedHashOf, SchemaMismatchError } from './checked-hash.js'
+import { fitsChecked, SchemaMismatchError, summarizeParse } from './checked-hash.js'
 import { decodeArguments, expectSynchronous } from './values.js'
 
 export interface EncodedArguments {
   /** The arguments, as an encoded array. */
   readonly args: Uint8Array
-  /** The hash of what an access rule has read, if a schema has hidden a part of the arguments from it. */
+  /** What the gateway has admitted, for `fitsChecked`, if its schema has hidden a part of the arguments from the rules. */
   readonly checkedArgs?: string | undefined
 }
 
@@ -45,7 +45,7 @@ export function validateArguments(name: string, schemas: readonly Schema[] | und
   return schemas.map((schema, at) => validate(`argument ${at + 1} of ${name}`, schema, args[at]))
 }
 
-/** Like `validateArguments`, but refuses to make other values of them than an access rule has read (decision 0178). */
+/** Like `validateArguments`, but refuses to make other values of them than the gateway has admitted (decision 0178). */
 export function parseArguments(
   name: string,
   schemas: readonly Schema[] | undefined,
@@ -53,7 +53,9 @@ export function parseArguments(
   sent: unknown[] = decodeArguments(args),
 ): unknown[] {
   const values = validateArguments(name, schemas, sent)
-  if (checkedArgs === undefined || checkedArgs === checkedHashOf(values.slice(0, sent.length))) return values
+  if (checkedArgs === undefined) return values
+  // A schema may have changed `sent` in place.
+  if (fitsChecked(checkedArgs, summarizeParse(decodeArguments(args), values.slice(0, sent.length)))) return values
   throw new SchemaMismatchError(`the arguments of ${name}`)
 }
 
