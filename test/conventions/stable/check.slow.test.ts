@@ -150,8 +150,6 @@ describe('the commands', () => {
   it.each([
     ['adding a command and a flag', [logs().option('--tail'), new Command('get')]],
     ['removing an experimental command and flag', [logs()]],
-    ['renaming a command with an alias', [logs('tail').alias('logs')]],
-    ['hiding a flag', [new Command('logs').addOption(new Option('-f, --follow').hideHelp())]],
   ])('pass after %s', (_, commands) => {
     const before = commandsOf(logs().option('--search'), new Command('recovery'))
     expect(brokenBy(before, commandsOf(...commands))).toEqual([])

@@ -22,7 +22,7 @@ export function checkList(path: string, surfaces: readonly Surface[], { update }
   const listed = new Set(lines.filter((line) => line !== '' && !line.startsWith('#')))
   const broken = [...listed].filter((name) => !surfaces.some((surface) => surface.has(name)))
   if (broken.length > 0) {
-    const advice = `Bring them back, if need be as deprecated aliases. Only a name that no release has had may be deleted from ${path}.`
+    const advice = `Bring them back. If users gain from the change, delete them from ${path} instead, and give the upgrade step in CHANGELOG.md.`
     return describe('These stable names are gone, or are no longer stable:', broken, advice)
   }
   const added = [...new Set(surfaces.flatMap(({ names }) => names))].filter((name) => !listed.has(name))

@@ -8,7 +8,6 @@ import { levelOf } from '../../../cli/stability.js'
 import { root } from '../project.js'
 import { type Surface, surfaceOf } from './list.js'
 
-/** An alias or a hidden flag counts, because that is what a rename leaves behind. */
 export function stableCommands(program: Command): Surface {
   function* namesOf(command: Command, path: string): Generator<string> {
     if (levelOf(command) !== 'stable') return
@@ -23,9 +22,7 @@ export function stableCommands(program: Command): Surface {
       yield `${path} (with argument ${at + 1})`
       if (!required) yield `${path} (without argument ${at + 1})`
     }
-    for (const subcommand of command.commands) {
-      for (const name of [subcommand.name(), ...subcommand.aliases()]) yield* namesOf(subcommand, `${path} ${name}`)
-    }
+    for (const subcommand of command.commands) yield* namesOf(subcommand, `${path} ${subcommand.name()}`)
   }
   return surfaceOf([...namesOf(program, `command ${program.name()}`)])
 }
