@@ -26,13 +26,17 @@ export function combinationOf(run: RunState, step: Holder, limit: string): Combi
   const limits = returnableLimitsOf(run, step)
   const others = limits.filter(({ id }) => id !== limit)
   if (others.length === 0 || others.length === limits.length) return undefined
-  // Nobody can ask for a permit that was requested in the format of Holdfast 0.7. So others must give way to this work.
-  if (returnablePermitsOf(run, step).some((permit) => demandOf(permit) === undefined)) return undefined
+  if (neverGivesWay(run, step)) return undefined
   const isReturning = timesGivenWay(run, step) > 0
   const names = limits.map(({ spec }) => spec.name)
   // Returning work holds a permit, so it should not wait behind the backlog of its kind.
   const kind = hash([...names, isReturning].join(' '))
   return { otherLimits: others.map(({ id }) => hash(id)), kind, ...(isReturning && { isReturning }) }
+}
+
+/** Nobody can ask for a permit that Holdfast 0.7 has requested. So others must give way to the work that holds one. */
+export function neverGivesWay(run: RunState, step: Holder): boolean {
+  return returnablePermitsOf(run, step).some((permit) => demandOf(permit) === undefined)
 }
 
 /**

@@ -7,6 +7,7 @@ import { entityName } from '../../../model/entity/rows.js'
 import { withEffects } from '../../../model/workflow/effects/effects.js'
 import { failWaiters } from '../../../model/workflow/effects/permits.js'
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
+import { neverGivesWay } from '../../../model/workflow/state/give-way.js'
 import { WHOLE_RUN } from '../../../model/workflow/state/permit-index.js'
 import { awaitedLimitsOf, heldLimitsOf, isWaiter, orderedPermitOf } from '../../../model/workflow/state/permit-state.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
@@ -114,8 +115,12 @@ export class DeadlockDetector {
 function hasNestedWait(run: RunState): boolean {
   if (!run.permits?.length) return false
   // A run that waits for a limit of its own has not started, so only its ancestors' limits count. So does an ordered
-  // limit, because runs from before it became ordered may acquire it after the limit that this run waits for.
-  if (isWaiter(run, WHOLE_RUN)) return run.ancestorLimits !== undefined || orderedPermitOf(run)?.grant !== undefined
+  // limit, because runs from before it became ordered may acquire it after the limit that this run waits for. Such an
+  // earlier run is watched too, because it may close the cycle after a takeover has ended the watch of the other.
+  if (isWaiter(run, WHOLE_RUN))
+    return (
+      run.ancestorLimits !== undefined || orderedPermitOf(run)?.grant !== undefined || neverGivesWay(run, WHOLE_RUN)
+    )
   return heldLimitsOf(run).length > 0 && indexOf(run).size('waitingForPermit') > 0
 }
 
