@@ -326,6 +326,35 @@ export const RUNS: Record<string, OpenWork> = {
       await becomes(() => caller.account(id).query('statement'), { recent: [1, 3, 7, 15], journal: '1;3;7;15;' })
     },
   },
+  // The run that needs both doors waits for the back door, and has given the front door to the third run.
+  'given-way': {
+    async open(caller, id) {
+      await caller.app.start('passage', { id, doors: ['back'] }, { id: `${id}-back` })
+      await becomes(() => caller.balance(id), 1)
+      const both = await caller.app.start('passage', { id, doors: ['front', 'back'] }, { id: `${id}-both` })
+      await becomes(async () => (await both.describe()).heldLimits?.length, 1)
+      await caller.app.start('passage', { id, doors: ['front'] }, { id: `${id}-front` })
+      await becomes(() => caller.balance(id), 2)
+    },
+    async finish(caller, id) {
+      const runs = ['back', 'front', 'both'].map((doors) => caller.app.getRun('passage', `${id}-${doors}`))
+      for (const run of runs) await run.signal('leave', 'left')
+      for (const run of runs) await expectResult(run, 'left')
+    },
+  },
+  'cancelled-round': {
+    async open(caller, id) {
+      const run = await caller.app.start('paging', id, { id })
+      await becomes(async () => (await run.describe()).steps.some(({ name }) => name.includes('next')), true)
+      await run.cancel()
+    },
+    async finish(caller, id) {
+      const run = caller.app.getRun('paging', id)
+      await run.signal('next')
+      await hasStatus(run, 'cancelled')
+      assert.equal(await caller.balance(id), 11)
+    },
+  },
   backlog: {
     open: (caller, id) => Promise.all(BACKLOG.map((n) => caller.start('printing', `${id}-${n}`, n))),
     finish: (caller, id) =>

@@ -230,6 +230,29 @@ export const inOrder = workflow(
   },
 )
 
+export const front = limit('door-1', { concurrency: 1, perKey: true })
+export const back = limit('door-2', { concurrency: 1, perKey: true })
+export const passage = workflow(
+  'passage',
+  { ...FEW_SHARDS, limit: ({ id, doors }) => doors.map((door) => ({ front, back })[door].key(id)) },
+  async (ctx, { id }) => {
+    await ctx.call(Account, id).deposit(1)
+    return ctx.waitForSignal('leave')
+  },
+)
+
+/** A cancel cannot interrupt the end of a round, so the next round cleans up. */
+export const paging = workflow('paging', { ...FEW_SHARDS, cleanupTimeout: '1d' }, async (ctx, id) => {
+  try {
+    await ctx.call(Account, id).deposit(1)
+    await ctx.nonCancellable(() => ctx.waitForSignal('next'))
+  } catch (error) {
+    await ctx.nonCancellable(() => ctx.call(Account, id).deposit(10))
+    throw error
+  }
+  return ctx.continueAsNew(id)
+})
+
 export const printing = workflow('printing', FEW_SHARDS, (ctx, page) => ctx.run(print, page))
 
 export const booking = graph('booking', { ...FEW_SHARDS, onFailure: 'fail' }, (w, id) => {
