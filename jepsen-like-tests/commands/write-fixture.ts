@@ -1,5 +1,5 @@
 // npm run jepsen -- write-fixture --module FILE [--from COMMIT]
-import { register } from 'node:module'
+import { registerHooks } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { BASELINE_COMMIT, type Build, buildCommit, THIS_BUILD } from '../cluster/builds.js'
@@ -9,13 +9,16 @@ const compiledUrlOf = (build: Build, path: string) => pathToFileURL(join(build.r
 
 /** From now on, a module of this build that imports from `src` or `cli` gets the file of the other build. */
 function redirectImports(build: Build): void {
-  const folders = ['src/', 'cli/'].map((folder) => [compiledUrlOf(THIS_BUILD, folder), compiledUrlOf(build, folder)])
-  const hooks = `export async function resolve(specifier, context, next) {
-    const resolved = await next(specifier, context)
-    const redirect = ${JSON.stringify(folders)}.find(([from]) => resolved.url.startsWith(from))
-    return redirect === undefined ? resolved : next(resolved.url.replace(...redirect), context)
-  }`
-  register(`data:text/javascript,${encodeURIComponent(hooks)}`)
+  const folders = ['src/', 'cli/'].map(
+    (folder) => [compiledUrlOf(THIS_BUILD, folder), compiledUrlOf(build, folder)] as const,
+  )
+  registerHooks({
+    resolve(specifier, context, next) {
+      const resolved = next(specifier, context)
+      const redirect = folders.find(([from]) => resolved.url.startsWith(from))
+      return redirect === undefined ? resolved : next(resolved.url.replace(...redirect), context)
+    },
+  })
 }
 
 await runCommand(

@@ -7,6 +7,9 @@ import type { App } from '../../src/app/index.js'
 import type { RowKey } from '../../src/app/model/entity/rows.js'
 import { type SimulatedCluster, simulate } from '../../src/testing/index.js'
 
+/** The releases that have written the fixtures. A fixture's module names its file after `LIBRARY_VERSION`. */
+export const SAVED_RELEASES = ['0.7.0', '0.8.0'] as const
+
 interface SavedRows {
   /** The simulation's time when the rows were saved. */
   readonly savedAtMs: number

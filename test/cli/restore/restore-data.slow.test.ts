@@ -5,13 +5,18 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { type EntityTypeRow, keys } from '../../../src/app/model/entity/rows.js'
 import { connect } from '../../../src/client/index.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
+import { SAVED_RELEASES } from '../../support/saved-rows.js'
 import { WAIT } from '../../support/wait.js'
 import { CliHarness } from '../harness.js'
-import { SAVED_BACKUP } from './saved-backup.js'
+import { savedBackupOf } from './saved-backup.js'
 import { type RunningShop, startShop } from './shop.js'
 import { addTenant, Cart, deleteTenant, intact, readTenant, userOf, users } from './tenants.js'
 
-const FROM_OLD = '--backup-key none --from 5646f1ee2a44d107255c47ca6e86b4bf'
+/** The options for a saved backup, which is of another cluster. */
+function fromOld(release: string): string {
+  const [manifest] = readdirSync(join(savedBackupOf(release), 'manifests'))
+  return `--backup-key none --from ${/[0-9a-f]{32}/.exec(manifest!)![0]}`
+}
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-restore-'))
 const location = join(folder, 'backups')
 let shop: RunningShop
@@ -78,18 +83,21 @@ describe('the runbook', () => {
   })
 })
 
-it('restores from a backup of Holdfast 0.7.0', async () => {
-  expect(await shop.holdfast(`backup restore-data ${SAVED_BACKUP} ${FROM_OLD} ${selectorsOf('old')}`)).toMatchObject({
+it.each(SAVED_RELEASES)('restores from a backup of Holdfast %s', async (release) => {
+  expect(
+    await shop.holdfast(`backup restore-data ${savedBackupOf(release)} ${fromOld(release)} ${selectorsOf('old')}`),
+  ).toMatchObject({
     exit: 0,
   })
   expect(await readTenant(shop, 'old')).toEqual(intact('old'))
+  await deleteTenant(shop, 'old')
 })
 
 it('writes nothing if the backup is corrupt', async () => {
   const corrupt = join(folder, 'corrupt')
-  cpSync(SAVED_BACKUP, corrupt, { recursive: true })
+  cpSync(savedBackupOf('0.7.0'), corrupt, { recursive: true })
   writeFileSync(join(corrupt, 'chunks', readdirSync(join(corrupt, 'chunks')).sort().at(-1)!), 'damaged')
-  const result = await shop.holdfast(`backup restore-data ${corrupt} ${FROM_OLD} ${selectorsOf('old')}`)
+  const result = await shop.holdfast(`backup restore-data ${corrupt} ${fromOld('0.7.0')} ${selectorsOf('old')}`)
   expect(result).toMatchObject({ out: '', err: expect.stringContaining('DATA_LOSS') })
 })
 

@@ -1,8 +1,10 @@
-/** The code of the runs in saved-backlog-0.7.0.json, which Holdfast 0.7.0 has stored. */
+/** The code of the runs in saved-backlog-*.json, which earlier releases have stored. */
+
 import { task, workflow } from '../../../../src/app/index.js'
+import { LIBRARY_VERSION } from '../../../../src/common/base/library.js'
 import { saveRows } from '../../../support/saved-rows.js'
 
-export const SAVED_BACKLOG = 'test/app/runtime/load/saved-backlog-0.7.0.json'
+export const savedBacklogOf = (release: string) => `test/app/runtime/load/saved-backlog-${release}.json`
 export const SAVED_RUNS = 24
 
 export function mailingOf(provider: (n: number) => Promise<void>) {
@@ -19,7 +21,7 @@ export function mailingOf(provider: (n: number) => Promise<void>) {
 
 /** No host has the task, so the runs are still waiting for it when their host crashes. */
 export function writeFixture(): Promise<void> {
-  return saveRows(SAVED_BACKLOG, async (cluster, app) => {
+  return saveRows(savedBacklogOf(LIBRARY_VERSION), async (cluster, app) => {
     const { mailing } = mailingOf(async () => {})
     const host = await cluster.host({ name: 'test', modules: [mailing] })
     for (let n = 0; n < SAVED_RUNS; n++) {

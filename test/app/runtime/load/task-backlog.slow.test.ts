@@ -4,10 +4,10 @@ import { fn, graph, type RunOptions, task, workflow } from '../../../../src/app/
 import type { HeartbeatRow } from '../../../../src/app/model/entity/rows.js'
 import { Dispatcher } from '../../../../src/app/runtime/drivers/runs/dispatcher.js'
 import { RunsDriver } from '../../../../src/app/runtime/drivers/runs/driver.js'
-import { loadRows } from '../../../support/saved-rows.js'
+import { loadRows, SAVED_RELEASES } from '../../../support/saved-rows.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
 import { PRODUCTION, type Scenario, withHost } from '../workflows/fixtures.js'
-import { mailingOf, SAVED_BACKLOG, SAVED_RUNS } from './saved-backlog.js'
+import { mailingOf, SAVED_RUNS, savedBacklogOf } from './saved-backlog.js'
 
 /** With one shard, the windows of a lane then take 8 attempts in all, and 2 of one fairness key. */
 const PENDING_MAX = 32
@@ -244,13 +244,13 @@ it('a run with more different tasks than the index lists finishes under a new ow
   return withHost([wide, ...tasks], run, { ...PRODUCTION, limits: { pendingTasksMax: 3 } })
 })
 
-it('a backlog that 0.7.0 has left stays out of memory, and is worked off', () => {
+it.each(SAVED_RELEASES)('a backlog that %s has left stays out of memory, and is worked off', (release) => {
   const provider = new Provider()
   const { mailing, send } = mailingOf((n) => provider.call(`${n}`))
   const attempts = countAttempts()
   const run = async (scenario: Scenario) => {
     const { clock } = scenario.cluster
-    await loadRows(scenario.cluster, SAVED_BACKLOG)
+    await loadRows(scenario.cluster, savedBacklogOf(release))
     await scenario.addHost([mailing])
     await clock.sleep(EVICTED)
     expect(attempts()).toBeLessThan(SAVED_RUNS / 2)

@@ -2,10 +2,10 @@ import { beforeAll, describe, expect, it, vi } from 'vitest'
 import { type Run, workflow } from '../../../../src/app/index.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { deployKeys, type HomeRow } from '../../../../src/common/base/app-keys.js'
-import { loadRows } from '../../../support/saved-rows.js'
+import { loadRows, SAVED_RELEASES } from '../../../support/saved-rows.js'
 import { suspend, take } from '../entities/fixtures.js'
-import { mailingOf, SAVED_BACKLOG } from '../load/saved-backlog.js'
-import { OPEN_RUNS, planOf } from '../workflows/changes/open-runs.js'
+import { mailingOf, savedBacklogOf } from '../load/saved-backlog.js'
+import { openRunsOf, planOf } from '../workflows/changes/open-runs.js'
 import { withHost } from '../workflows/fixtures.js'
 import { cleanUpAfter, OPTIONS, type Reads, rowsOf } from './measure.js'
 import { HELPERS, invoke, RUN_KINDS } from './run-kinds.js'
@@ -110,10 +110,12 @@ describe('retention', () => {
     )
   })
 
-  it.each([
-    [OPEN_RUNS, 'plan', [planOf({ isChanged: false })]],
-    [SAVED_BACKLOG, 'mailing', Object.values(mailingOf(async () => {}))],
-  ])('leaves no row of the runs that an earlier release has stored in %s', (file, name, modules) =>
+  it.each(
+    SAVED_RELEASES.flatMap((release): [string, string, object[]][] => [
+      [openRunsOf(release), 'plan', [planOf({ isChanged: false })]],
+      [savedBacklogOf(release), 'mailing', Object.values(mailingOf(async () => {}))],
+    ]),
+  )('leaves no row of the runs that an earlier release has stored in %s', (file, name, modules) =>
     withHost(
       [],
       async (scenario) => {

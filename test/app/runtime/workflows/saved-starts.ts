@@ -1,8 +1,10 @@
-/** The code of the starts in saved-starts-0.7.0.json, which Holdfast 0.7.0 has stored. */
+/** The code of the starts in saved-starts-*.json, which earlier releases have stored. */
+
 import { entity, workflow } from '../../../../src/app/index.js'
+import { LIBRARY_VERSION } from '../../../../src/common/base/library.js'
 import { saveRows } from '../../../support/saved-rows.js'
 
-export const SAVED_STARTS = 'test/app/runtime/workflows/saved-starts-0.7.0.json'
+export const savedStartsOf = (release: string) => `test/app/runtime/workflows/saved-starts-${release}.json`
 
 const cartOf = (name: string) =>
   workflow(name, { shards: 1 }, async (ctx, label: string) => [label, await ctx.waitForSignal('add')])
@@ -29,7 +31,7 @@ export const Sender = entity(
 
 /** Leaves a run of `agent` that waits for its signal, and two starts in an outbox, because no host has `later`. */
 export function writeFixture(): Promise<void> {
-  return saveRows(SAVED_STARTS, async (cluster, app) => {
+  return saveRows(savedStartsOf(LIBRARY_VERSION), async (cluster, app) => {
     const host = await cluster.host({ name: 'test', modules: [cart, agent, Sender] })
     await app.start(agent, undefined, { id: 'a' })
     await app.entity(Sender, 'a').start()

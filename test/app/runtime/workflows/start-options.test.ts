@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { type App, consumer, entity, fn, type RunOptions, task, workflow } from '../../../../src/app/index.js'
-import { loadRows } from '../../../support/saved-rows.js'
+import { loadRows, SAVED_RELEASES } from '../../../support/saved-rows.js'
 import { errorOf } from '../entities/fixtures.js'
 import { type Scenario, withHost } from './fixtures.js'
-import { agent, cart, later, SAVED_STARTS, Sender } from './saved-starts.js'
+import { agent, cart, later, Sender, savedStartsOf } from './saved-starts.js'
 
 const PEN = { name: 'add', data: 'pen' }
 
@@ -63,10 +63,10 @@ describe.each(SENDERS)('a start by %s', (_, start) => {
     }))
 })
 
-describe('the starts that 0.7.0 has stored', () => {
+describe.each(SAVED_RELEASES)('the starts that %s has stored', (release) => {
   function withStoredRows(body: (app: App) => Promise<void>): Promise<void> {
     return withHost([], async ({ cluster, addHost }) => {
-      const app = await loadRows(cluster, SAVED_STARTS)
+      const app = await loadRows(cluster, savedStartsOf(release))
       await addHost([cart, later, agent, Sender])
       await body(app)
     })

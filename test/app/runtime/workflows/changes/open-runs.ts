@@ -1,9 +1,11 @@
-/** The code of the runs in open-runs-0.7.0.json, which Holdfast 0.7.0 has stored. */
+/** The code of the runs in open-runs-*.json, which earlier releases have stored. */
+
 import { z } from 'zod'
 import { type App, RejectedError, workflow } from '../../../../../src/app/index.js'
+import { LIBRARY_VERSION } from '../../../../../src/common/base/library.js'
 import { saveRows } from '../../../../support/saved-rows.js'
 
-export const OPEN_RUNS = 'test/app/runtime/workflows/changes/open-runs-0.7.0.json'
+export const openRunsOf = (release: string) => `test/app/runtime/workflows/changes/open-runs-${release}.json`
 
 const cents = z.number().transform((dollars) => 100 * dollars)
 const schemas = {
@@ -53,8 +55,22 @@ export async function leaveOpen(app: App): Promise<void> {
   }
 }
 
+/** What the results of `finishRuns` have in common under both codes. */
+export const STATE = { rate: 2, rounds: 0, seats: 5, refusals: 1, tips: 1_000, count: 4, fees: 5 }
+
+export async function finishRuns(app: App): Promise<unknown[]> {
+  const results: unknown[] = []
+  for (const id of ['round-0', 'round-1']) {
+    const run = app.getRun('plan', id)
+    await run.signal('tip', 4)
+    await run.signal('end')
+    results.push(await run.result())
+  }
+  return results
+}
+
 export function writeFixture(): Promise<void> {
-  return saveRows(OPEN_RUNS, async (cluster, app) => {
+  return saveRows(openRunsOf(LIBRARY_VERSION), async (cluster, app) => {
     const host = await cluster.host({ name: 'test', modules: [planOf({ isChanged: false })] })
     await leaveOpen(app)
     await cluster.clock.sleep('1s')
