@@ -23,6 +23,7 @@ import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
 import { expectNoTableKey } from './data/table-keys.js'
 import { comparesValues, explainEncodings, withoutCurrentValues } from './data/value-conditions.js'
+import { ValueBudget } from './data/value-size.js'
 import { isCodec, unknownCodec } from './data/values.js'
 import { checkOf, deleteWrite, expireWrite, incrementWrite, putWrite } from './data/writes.js'
 import { drainIfSafe } from './drain.js'
@@ -364,21 +365,22 @@ export class HoldfastClient implements Holdfast {
     checkOptions('batch', options)
     const conditions: Condition[] = []
     const writes: Write[] = []
+    const values = new ValueBudget('a batch')
     for (const [index, operation] of operations.entries()) {
       expectArgument(`operations[${index}]`, operation, 'an object')
       checkOptions(kindOf(operation), operation)
       const codec = operation.codec ?? options.codec ?? this.#codec
       if ('put' in operation) {
         const write = putWrite(operation.put, operation.value, operation, codec)
-        writes.push(write)
-        conditions.push(...conditionsOf(write.key, operation, codec))
+        writes.push(...values.add([write]))
+        conditions.push(...values.add(conditionsOf(write.key, operation, codec)))
       } else if ('delete' in operation) {
         const write = deleteWrite(operation.delete)
         writes.push(write)
-        conditions.push(...conditionsOf(write.key, operation, codec))
+        conditions.push(...values.add(conditionsOf(write.key, operation, codec)))
       } else if ('increment' in operation)
         writes.push(incrementWrite(operation.increment, operation.by, operation, codec))
-      else conditions.push(...checkOf(operation, codec))
+      else conditions.push(...values.add(checkOf(operation, codec)))
     }
     const { version, results } = await this.#write(conditions, writes, options).catch(rethrow)
     // Deletes have results too (booleans), but the public API returns only those of increments.

@@ -133,8 +133,7 @@ export interface WatchOptions extends SpanOptions, RawOptions {
   /**
    * Where to start:
    *
-   * - `'now'`: at some time between the request for the first batch and its arrival, and before every successful
-   *   write that this client starts after that request.
+   * - `'now'`: shortly after the call, and before every read and write of these keys that this client starts after it.
    * - The `cursor` of a batch for the same keys: immediately after that batch.
    * - `{ snapshot: true }`: with all existing entries, read at one version, followed by the changes after that version.
    *
@@ -570,11 +569,11 @@ export interface Holdfast {
    * Deletes all keys of a span, in batches. It is not atomic: a key that is written during the call may remain. It needs
    * the permissions to read and write the span. The timeout applies to each request.
    *
-   * A prefix can select a whole bucket, but not some of its values. For those, use the bucket's `scan` and `delete`.
+   * A prefix can select a whole bucket, but not some of its values. For those, use {@link Bucket.deleteRange}.
    *
    * @returns The number of deleted keys.
-   * @throws HoldfastError `INVALID_ARGUMENT` without a non-empty `prefix`, both `start` and `end`, or a `keyType`.
-   * `OUTCOME_UNKNOWN` if it failed after deleting some keys; call it again.
+   * @throws HoldfastError `INVALID_ARGUMENT` without a non-empty `prefix`, both `start` and `end`, or a `keyType`, and
+   * for a span that would miss or damage values of a bucket. `OUTCOME_UNKNOWN` if it failed after deleting some keys; call it again.
    * @example
    * ```ts
    * const { deleted } = await db.deleteRange({ prefix: ['cart', 7] })
@@ -637,8 +636,8 @@ export interface Holdfast {
    * The changes of one range, and therefore of one key or key group, arrive in version order. There is no order between
    * ranges. Changes are fetched only while you iterate.
    *
-   * The watch starts when you begin to iterate, not when you call `watch`. It sees every successful write that this
-   * client starts from then on, even before the first batch arrives.
+   * A watch from `'now'` asks for its position at the call, and this client's later reads and writes of its keys wait for
+   * the answer. So you can call `watch`, scan, and then iterate, without missing a change. Until then it holds nothing.
    *
    * @throws HoldfastError `COMPACTED` if the next changes are no longer retained, `WRONG_CLUSTER` if the cursor is from
    * another cluster, or `DATA_LOSS` if their only copy is corrupt or the cluster was rolled back to before the cursor;

@@ -46,19 +46,22 @@ const Box = entity(
   },
 )
 
-/** Returns the error of a call, and the most that it has held in buffers or has turned into JSON. */
+/** Returns the error of a call, and the size of the buffers and the JSON that it has made. */
 async function refusalOf(call: () => unknown): Promise<{ error: unknown; bytes: number }> {
   const allocate = vi.spyOn(Buffer, 'allocUnsafeSlow')
+  const copy = vi.spyOn(Buffer, 'from')
   const stringify = vi.spyOn(JSON, 'stringify')
   const before = process.memoryUsage().arrayBuffers
   try {
     await call()
     return { error: null, bytes: 0 }
   } catch (error) {
-    const lengths = [...allocate.mock.results, ...stringify.mock.results].map(({ value }) => value?.length ?? 0)
-    return { error, bytes: Math.max(process.memoryUsage().arrayBuffers - before, ...lengths) }
+    const results = [...allocate.mock.results, ...copy.mock.results, ...stringify.mock.results]
+    const made = results.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)
+    return { error, bytes: Math.max(process.memoryUsage().arrayBuffers - before, made) }
   } finally {
     allocate.mockRestore()
+    copy.mockRestore()
     stringify.mockRestore()
   }
 }
@@ -82,6 +85,7 @@ describe('a value that is far too large is refused before it is encoded', () => 
     ['put of a Map', (db) => db.put('a', new Map(repeated().entries()))],
     ['ifValue', (db) => db.delete('a', { ifValue: repeated() })],
     ['a key', (db) => db.get(Array(4_000).fill(text))],
+    ['a batch', (db) => db.batch(repeated().map((value, at) => ({ put: `k${at}`, value, ...strings })))],
     ['tx.put', (db) => db.transaction((tx) => tx.put('a', repeated()))],
     [
       'tx.check',

@@ -255,7 +255,7 @@ describe('for anything over a limit the SDK reports the value and the limit', ()
           Array.from({ length: 5 }, (_, i) => ({ put: `${i}`, value: big(900_000) })),
           asBytes,
         ),
-      /a batch with 5 writes .* has 45000\d\d bytes, expected at most 4194304/,
+      /the values in a batch have 4500000 bytes or more, expected at most 4194304/,
     ],
     ['an empty batch', 'INVALID_ARGUMENT', () => db.batch([]), /no operations/],
     [

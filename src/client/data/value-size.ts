@@ -40,13 +40,21 @@ export class ValueBudget {
     this.#what = what
   }
 
-  /** @throws HoldfastError `TOO_LARGE`, and then counts none of the operations. */
-  add(operations: readonly (Condition | Write)[]): void {
-    const bytes = operations.reduce((sum, each) => sum + ('value' in each ? each.value.length : 0), this.#bytes)
+  /**
+   * Returns the operations.
+   * @throws HoldfastError `TOO_LARGE`, and then counts none of them.
+   */
+  add<Operation extends Condition | Write>(operations: readonly Operation[]): readonly Operation[] {
+    const bytes = operations.reduce((sum, each) => sum + valueBytesOf(each), this.#bytes)
     if (bytes > limits.batchBytesMax) {
       const problem = `the values in ${this.#what} have ${bytes} bytes or more, expected at most ${limits.batchBytesMax}`
       throw new HoldfastError('TOO_LARGE', `${problem}; divide it into several`)
     }
     this.#bytes = bytes
+    return operations
   }
+}
+
+function valueBytesOf(operation: Condition | Write): number {
+  return 'value' in operation ? operation.value.length : 0
 }

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../common/base/arguments.js'
+import { awaitedLater } from '../../common/base/awaited-later.js'
 import {
   type AnyQuery,
   checkQuery,
@@ -11,7 +12,6 @@ import type { Entry } from '../data/entries.js'
 import { decodeKey } from '../data/keys.js'
 import { storedSpan } from '../scans/spans.js'
 import type { ScanQuery } from '../scans/types.js'
-import { awaitedLater } from '../transactions/row-reader.js'
 import type { Reader } from '../transactions/types.js'
 import type { IndexDescriptor } from './descriptor.js'
 import { type AnyRow, type DefinedIndex, isSameTuple, type TableLayout, type Tuple } from './layout.js'

@@ -124,9 +124,10 @@ export interface TableWriter<Row, Key extends readonly unknown[], Indexes extend
   put(row: Row | Input): Promise<void>
   /**
    * Replaces a row with the result of `change`, which must keep the primary key and may be called several times.
-   * Stored fields that the schema does not know are kept, provided that `change` passes them on.
+   * Fields that the schema strips from the stored row are kept, provided that `change` passes them on.
    *
    * @returns The new row, or undefined if there is no row with this key.
+   * @throws HoldfastError `FAILED_PRECONDITION` if such a field cannot be kept, as when `change` moves or changes it.
    */
   update(key: ValuesOf<Row, Key>, change: (row: Row) => Row): Promise<Row | undefined>
   /** Deletes a row, and returns whether it existed. */

@@ -145,8 +145,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
     expectNoExtraArguments('tx.check', extra, 'call it once for each condition')
     checkOptions('check in a batch', guard)
     const conditions = checkOf(guard, guard.codec ?? this.#deps.codec)
-    this.#guardValues.add(conditions)
-    this.#guards.push(...conditions)
+    this.#guards.push(...this.#guardValues.add(conditions))
   }
 
   /** What a layer on top of transactions, such as tables, needs beyond the public interface. */

@@ -10,8 +10,6 @@ import type { SpanOptions } from '../scans/spans.js'
 import type { EntryPage, ScanQuery } from '../scans/types.js'
 import type { Reader } from './types.js'
 
-export { awaitedLater }
-
 /**
  * Validates, encodes and decodes the reads of a snapshot or a transaction. Subclasses supply the stored rows.
  *
