@@ -36,11 +36,11 @@ describe('a leading U+FEFF', () => {
     expect(keys.map((key) => decodeKey(encodeKey(key)))).toEqual(keys)
   })
 
-  it('is neither lost nor doubled among other marks, and bytes that look like a marked string', () => {
+  it('is neither lost nor doubled among other marks, and bytes that look like a marked string', async () => {
     const text = fc.array(fc.constantFrom(MARK, 'é', 'a'.repeat(30)), { maxLength: 12 }).map((parts) => parts.join(''))
     const bytes = text.map((each) => encodeValue(each, 'msgpack').slice())
     const value = fc.array(fc.oneof(text, bytes, fc.dictionary(text, text, { noNullPrototype: true })))
-    fc.assert(
+    await fc.assert(
       fc.property(value, (each) => void expect(stored(each)).toEqual(each)),
       times(200, 5_000),
     )
