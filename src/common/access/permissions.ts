@@ -68,6 +68,11 @@ export class Permissions {
     return this.#spans[verb].some((granted) => granted.start <= start && compareEnds(end, granted.end) <= 0)
   }
 
+  /** The keys that the user may read or write, as sorted spans that do not touch. */
+  get usableSpans(): readonly Span[] {
+    return mergeSpans([...this.#spans.read, ...this.#spans.write])
+  }
+
   /** Whether the user writes this key all the time, as a host or runner. An admin's writes never count as routine. */
   isRoutineWrite(key: Key): boolean {
     return !this.has('admin') && this.#routineWrites.some((span) => contains(span, key))

@@ -135,7 +135,7 @@ export class ClientSession implements ReplySink {
 
   #reauthorize(reply: Reply): Reply {
     const rejection = this.#guard.recheck(reply)
-    return rejection === null ? reply : errorReply(reply.id, rejection.code, rejection.message)
+    return rejection === null ? this.#guard.redact(reply) : errorReply(reply.id, rejection.code, rejection.message)
   }
 
   isAwaited(id: number): boolean {

@@ -7,6 +7,7 @@ import type { SessionId } from '../../common/base/ids.js'
 import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
 import { operationOf } from '../../common/protocol/operations.js'
 import type { Reply, Request } from '../../common/protocol/requests.js'
+import { VisibleBoundaries } from './visible-boundaries.js'
 
 /** Authorizes the requests of one SDK stream against its user's permissions, and writes them to the audit log. */
 export class StreamGuard {
@@ -15,6 +16,8 @@ export class StreamGuard {
   readonly #audited = new Map<number, (outcome: string) => void>()
   /** The reads that `recheck` must authorize again, by request id. */
   readonly #pendingReads = new Map<number, Request>()
+  /** As of the last admitted request. Null if the caller is no user, and so sees everything. */
+  #boundaries: VisibleBoundaries | null = null
   /** Caches the last result of `#scopeToUser`, to avoid computing a hash for every write. */
   #session = { clientId: '', scopedId: '' as SessionId }
 
@@ -29,7 +32,8 @@ export class StreamGuard {
       const audit = this.#auditOf(request)
       if (audit !== null) this.#audited.set(request.id, audit)
       if (this.principal.identity.kind !== 'user') return request
-      const restricted = this.#restrict(request)
+      this.#boundaries = VisibleBoundaries.of(this.principal.identity.permissions())
+      const restricted = this.#restrict(request, this.#boundaries)
       if (operationOf(request).type === 'read') this.#pendingReads.set(request.id, request)
       return restricted
     } catch (error) {
@@ -37,8 +41,10 @@ export class StreamGuard {
     }
   }
 
-  /** Scopes the request's ids to the user, and limits its reservation to what the user's permissions justify. */
-  #restrict(request: Request): Request {
+  /** Scopes the request's ids to the user, and limits its lookups and reservations to what the user's permissions justify. */
+  #restrict(request: Request, boundaries: VisibleBoundaries): Request {
+    if (request.kind === 'routes') return { ...request, from: boundaries.routingKeyOf(request.from) }
+    if (request.kind === 'release') return { ...request, key: boundaries.routingKeyOf(request.key) }
     if (request.kind === 'push') return { ...request, transactionId: this.#scopeToUser(request.transactionId) }
     if (request.kind === 'get' || request.kind === 'scan') {
       const { transaction } = request
@@ -73,6 +79,11 @@ export class StreamGuard {
     } catch (error) {
       return asRejection(error)
     }
+  }
+
+  /** Removes the range boundaries that the user may not see. */
+  redact(reply: Reply): Reply {
+    return this.#boundaries?.cut(reply) ?? reply
   }
 
   #check(request: Request): void {

@@ -14,6 +14,8 @@ import { applyWrite, isRoutedTo } from '../writes.js'
 import { footprintOf } from './footprint.js'
 import { bytesOfTransaction, type TransactionTable, transactionName } from './table.js'
 
+export const ONE_PART_PER_RANGE = 'a transaction needs an id, and can have only one part in each range'
+
 // The state machine's part of two-phase commit (docs/internals/transactions.md).
 //
 // When the home range applies a commit, it has just validated its own part, and all other parts are validated and still
@@ -53,8 +55,7 @@ export function applyWriteWithLocks(command: WriteCommand, context: ApplyContext
   // Parts that were meant for different ranges meet if those have merged. The client must divide the transaction anew.
   if (open !== null && others.has(transactionName(open.id)) && descriptor.lastMerge !== undefined)
     return { kind: 'partsMerged', version }
-  if (open === null || others.has(transactionName(open.id)))
-    return { kind: 'invalid', reason: 'a transaction needs an id, and can have only one part in each range' }
+  if (open === null || others.has(transactionName(open.id))) return { kind: 'invalid', reason: ONE_PART_PER_RANGE }
   if (!transactions.hasRoom(open.kind, { count: 1, bytes: bytesOfTransaction(open) }, context.limits))
     return { kind: 'tooManyTransactions' }
   if (open.kind === 'committed') batch.records.push(...records)

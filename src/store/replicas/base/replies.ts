@@ -6,6 +6,7 @@ import { NO_VERSION } from '../../../common/base/ids.js'
 import type { FailedCondition } from '../../../common/protocol/conditions.js'
 import type { Reply, ReplyError } from '../../../common/protocol/requests.js'
 import type { Route } from '../../../common/protocol/routes.js'
+import { ONE_PART_PER_RANGE } from '../../kv/transactions/two-phase.js'
 import type { Outcome } from '../../kv/types.js'
 
 // Builds the replies and errors that the store sends to clients.
@@ -46,7 +47,7 @@ function describeCurrentVersion({ key, version }: FailedCondition): string {
   return version === NO_VERSION ? `${formatKey(key)} is absent` : `${formatKey(key)} has version ${version}`
 }
 
-/** Converts a proposal's result to a client reply. `movedRoutes` is called only for a RANGE_MOVED error. */
+/** Converts a proposal's result to a client reply. `movedRoutes` is called only if the client's route may be outdated. */
 export function outcomeReply(id: number, result: ProposalResult, movedRoutes: () => readonly Route[]): Reply {
   switch (result.kind) {
     case 'written':
@@ -108,7 +109,7 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
     case 'partsMerged':
       return errorReply(
         id,
-        failure('CONFLICT', 'two ranges of the transaction were merged during its commit'),
+        failure('CONFLICT', 'two ranges of the transaction were merged during its commit', { routes: movedRoutes() }),
         result.version,
       )
     case 'retryLater':
@@ -121,8 +122,10 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
           'the write depends on corrupt data that has no other copy; overwrite the key or restore from a backup',
         ),
       )
-    case 'invalid':
-      return errorReply(id, failure('INVALID_ARGUMENT', result.reason))
+    case 'invalid': {
+      const routes = result.reason === ONE_PART_PER_RANGE ? movedRoutes() : []
+      return errorReply(id, failure('INVALID_ARGUMENT', result.reason, { routes }))
+    }
     case 'failed':
       return errorReply(id, result.error)
     default:
