@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/store/placement/leader-rules.ts
     text: |-
-      && leaderRank <= from.leaderRank
+      && to.leaderRank <= from.leaderRank
     replacement: |-
-      && leaderRank >= 0
+      && to.leaderRank >= 0

@@ -2,6 +2,7 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { isTier, TIERS_MAX } from '../../common/base/locality.js'
 import type { NodeSite } from '../../store/replicas/base/ports.js'
 import { capacityBytesOf } from '../../store/storage/data-directory.js'
+import { readBootId } from '../../store/storage/lock.js'
 
 /**
  * Validates the tiers of a locality, such as `['region=eu', 'zone=a']`.
@@ -21,14 +22,17 @@ export function checkLocality(locality: readonly string[]): void {
 /**
  * Returns the node's site: its locality tiers and disk capacity, which the allocator uses to place replicas. `host` is
  * the host of the node's advertised peer address, and becomes the last tier unless the locality names a host.
+ * Containers on one machine have different addresses, so the boot id then identifies the machine too.
  */
 export async function siteOf(
   options: { dataDir: string; locality?: readonly string[] | undefined },
   host: string,
 ): Promise<NodeSite> {
   const { dataDir, locality = [] } = options
+  const isHostNamed = locality.some(isHost)
   return {
-    locality: locality.some(isHost) ? locality : [...locality, `host=${host}`],
+    locality: isHostNamed ? locality : [...locality, `host=${host}`],
+    bootId: isHostNamed ? null : await readBootId(),
     capacityBytes: await capacityBytesOf(dataDir),
   }
 }

@@ -8,6 +8,8 @@ export interface NodeView {
   readonly node: NodeId
   /** The node's failure domains, from the widest to the host. Empty if unknown. */
   readonly locality: readonly string[]
+  /** Nodes with the same boot id run on one machine, whatever their addresses. Null if there is none to compare. */
+  readonly bootId: string | null
   /** The node's position in the leader preference. Lower ranks lead first, and without a preference all are 0. */
   readonly leaderRank: number
   readonly health: NodeHealth

@@ -3,7 +3,7 @@ import { describeOperation, formatMebibytes } from '../../common/base/placement.
 import { type ClusterView, FULL_DISK, isBeingRemoved, type RangeView, whyIneligible } from './cluster-view.js'
 import { drain, transferTargets } from './leader-rules.js'
 import { CONCURRENCY_LIMITS, planUntilBalanced, previewOperations } from './plan.js'
-import { ProjectedCluster, type ProjectedNode, TOO_LITTLE_SPACE } from './projection.js'
+import { ProjectedCluster, type ProjectedNode, sharesKernel, TOO_LITTLE_SPACE } from './projection.js'
 import { describeVoterCount, rebalanceThreshold, repair } from './replica-rules.js'
 
 // Explains the allocator's decisions to operators: which ranges have a placement problem, why a node cannot be emptied,
@@ -116,7 +116,10 @@ export function explainPlacement(view: ClusterView, range: RangeView): string[] 
     ...nodes.map((node) => {
       const other = () => (targets.includes(node.node) ? 'will receive a voter' : whyNoVoter(range, node, projection))
       const part = range.voters.includes(node.node) ? describeVoter(range, node) : other()
-      return `node ${node.node} (${[...node.locality, `weight ${formatMebibytes(node.weight)}`].join(', ')}) ${part}`
+      const first = nodes.find((each) => each.host !== node.host && sharesKernel(each, node))
+      const machine = first === undefined ? [] : [`on the machine of node ${first.node}`]
+      const facts = [...node.locality, ...machine, `weight ${formatMebibytes(node.weight)}`]
+      return `node ${node.node} (${facts.join(', ')}) ${part}`
     }),
     ...(operations.length > 0 ? operations : ['no operation is planned for this range']),
   ]

@@ -6,6 +6,7 @@ import {
   type ProjectedCluster,
   type ProjectedNode,
   type ProposedOperation,
+  sharesMachine,
 } from './projection.js'
 
 // The allocator's rules for placing leaders. Each looks at one range and proposes an operation, or returns null.
@@ -126,7 +127,7 @@ function findTransfer(range: RangeView, projection: ProjectedCluster, by: 'load'
   if (projection.countLive(range.voters) < range.voters.length) return null
   const from = projection.node(range.leader)
   const others = transferTargets(range, projection).filter(
-    ({ host, health, leaderRank }) => host !== from.host && health === 'up' && leaderRank <= from.leaderRank,
+    (to) => !sharesMachine(from, to) && to.health === 'up' && to.leaderRank <= from.leaderRank,
   )
   const to = minByScores(others, (node) => [node[by], -node.leaderships])
   return to === undefined ? null : { from, to }

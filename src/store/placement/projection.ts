@@ -30,7 +30,7 @@ export interface ConcurrencyLimits {
 }
 
 export interface ProjectedNode extends NodeView {
-  /** Identifies the node's machine. */
+  /** The node's whole locality, as one string. */
   readonly host: string
   /** A score for the failure domains shared with each other node, indexed by node id. */
   readonly localityOverlap: readonly number[]
@@ -93,11 +93,28 @@ function isLower(a: readonly number[], b: readonly number[]): boolean {
  * Scores the failure domains that two nodes share. Each tier counts `PAIRS_MAX` times as much as the next narrower one,
  * so that one more pair of voters in the same region is worse than any number of pairs in the same zone.
  */
-function localityOverlapOf(a: readonly string[], b: readonly string[], levels: number): number {
+function localityOverlapOf(node: NodeView, other: NodeView, levels: number): number {
+  const hasSameKernel = sharesKernel(node, other)
+  // The last tier of a node with a boot id is only its address.
+  const tiersOf = ({ locality }: NodeView) => (hasSameKernel ? [...locality.slice(0, -1), 'host'] : locality)
+  const [a, b] = [tiersOf(node), tiersOf(other)]
   let localityOverlap = 0
   for (let level = 0; level < a.length && a[level] === b[level]; level++)
     localityOverlap += PAIRS_MAX ** (levels - 1 - level)
-  return localityOverlap
+  // Nodes that claim to be in different zones still fail together.
+  return Math.max(localityOverlap, Number(hasSameKernel))
+}
+
+/**
+ * Boot ids are only compared, and never stored. A reboot changes those of all nodes of a machine alike, and until a node
+ * has reported its new one, it is down and takes part in no rebalancing. So a reboot moves nothing.
+ */
+export function sharesKernel(a: NodeView, b: NodeView): boolean {
+  return a.bootId !== null && a.bootId === b.bootId
+}
+
+export function sharesMachine(a: ProjectedNode, b: ProjectedNode): boolean {
+  return a.host === b.host || sharesKernel(a, b)
 }
 
 /** Other files may share the disk, so both its size and its free space count. */
@@ -137,24 +154,17 @@ export class ProjectedCluster {
     const levels = Math.max(...nodes.map(({ locality }) => locality.length))
     // The fields are listed explicitly. Objects built by spreading are slower to read, and every rule reads these for
     // every range.
-    for (const {
-      node,
-      locality,
-      leaderRank,
-      health,
-      membership,
-      capacityBytes,
-      availableBytes,
-      isFull,
-      busyPercent,
-    } of nodes) {
+    for (const view of nodes) {
+      const { node, locality, bootId, leaderRank, health, membership } = view
+      const { capacityBytes, availableBytes, isFull, busyPercent } = view
       const host = locality.join()
       const localityOverlap: number[] = []
       for (const other of nodes)
-        localityOverlap[other.node] = other.node === node ? 0 : localityOverlapOf(locality, other.locality, levels)
+        localityOverlap[other.node] = other.node === node ? 0 : localityOverlapOf(view, other, levels)
       this.#byId[node] = {
         node,
         locality,
+        bootId,
         leaderRank,
         health,
         membership,

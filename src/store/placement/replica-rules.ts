@@ -7,6 +7,7 @@ import {
   type ProjectedCluster,
   type ProjectedNode,
   type ProposedOperation,
+  sharesMachine,
   weightOf,
 } from './projection.js'
 
@@ -84,7 +85,7 @@ export function spread(range: RangeView, projection: ProjectedCluster): Proposed
   const swap = bestSwap(
     range,
     projection,
-    (from, to) => from.host !== to.host && projection.overlapChange(voters, from, to) < 0,
+    (from, to) => !sharesMachine(from, to) && projection.overlapChange(voters, from, to) < 0,
   )
   return swap && move(swap, 'spread', () => `node ${swap.to.node} shares fewer failure domains with the other voters`)
 }

@@ -134,11 +134,16 @@ async function describeHolder(name: string): Promise<string> {
  */
 async function startTime(pid: number): Promise<string> {
   const stat = await readOrNull(`/proc/${pid}/stat`)
-  const boot = await readOrNull('/proc/sys/kernel/random/boot_id')
+  const boot = await readBootId()
   if (stat === null || boot === null) return '-'
   // The second field is the program's name in brackets, which may contain anything.
   const ticks = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19]
-  return `${boot.trim()}:${ticks}`
+  return `${boot}:${ticks}`
+}
+
+/** The random id that Linux chooses at each boot, and that all its containers share. Null on other systems. */
+export async function readBootId(): Promise<string | null> {
+  return (await readOrNull('/proc/sys/kernel/random/boot_id'))?.trim() || null
 }
 
 async function readOrNull(path: string): Promise<string | null> {

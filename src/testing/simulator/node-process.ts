@@ -47,6 +47,7 @@ interface NodeMachine {
   readonly disk: SimDisk
   readonly rangeVersion: number
   readonly locality: readonly string[]
+  readonly bootId: string | null
   readonly hasStalledSnapshots: boolean
 }
 
@@ -236,7 +237,11 @@ export class SimNodeProcess<Node extends NodeMachine> {
       limits,
       cluster,
       self: info,
-      site: { locality: [...this.#node.locality, `host=node${info.node}`], capacityBytes: null },
+      site: {
+        locality: [...this.#node.locality, `host=node${info.node}`],
+        bootId: this.#node.bootId,
+        capacityBytes: null,
+      },
       incarnation: this.#incarnation,
       bootstrap,
       wal: new ObservedWal(wal, (items) => observer.onWalWrite(this.#node, items)),

@@ -50,6 +50,8 @@ export class SimNode {
   rangeVersion = RANGE_VERSION
   /** The node's locality tiers above its host. A change takes effect at the next start. */
   locality: readonly string[] = []
+  /** The boot id of the node's machine. A change takes effect at the next start. */
+  bootId: string | null = null
   /** While this is set, replicas without a state get no snapshot, as if their ranges were very large. */
   hasStalledSnapshots = false
   #running: SimNodeProcess<SimNode> | null = null

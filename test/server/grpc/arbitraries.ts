@@ -515,6 +515,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     type: fc.constant('statsResponse' as const),
     poll: count,
     locality: fc.array(fc.string()),
+    bootId: nullable(fc.string()),
     capacityBytes: nullable(count),
     availableBytes: nullable(count),
     busyPercent: count,

@@ -27,6 +27,7 @@ const many = <T>(length: number, item: T): T[] => Array(length).fill(item)
 
 function viewOf(nodes: readonly Partial<NodeView>[], ranges: readonly Partial<RangeView>[], replicas = 3): ClusterView {
   const node = {
+    bootId: null,
     leaderRank: 0,
     health: 'up',
     membership: 'active',

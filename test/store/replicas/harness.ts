@@ -225,7 +225,8 @@ export class StoreHarness {
     const { onApplied } = this.#options
     const store = new Store({
       disk: { freeBytes: null, reserveBytes: 0 },
-      site: { locality: ['host=bench'], capacityBytes: null },
+      site: { locality: ['host=bench'], bootId: null, capacityBytes: null },
+      purgeRecord: { lastMs: null, save() {} },
       limits: own,
       cluster: '0'.repeat(32) as ClusterId,
       self: this.#options.router ? infoOf(this.#bootstrap.nodes.length + 1) : this.#bootstrap.nodes[0]!,

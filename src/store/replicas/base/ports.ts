@@ -304,6 +304,8 @@ export interface RangeStats {
 export interface NodeSite {
   /** Locality tiers, from the widest failure domain down to the host. */
   readonly locality: readonly string[]
+  /** The boot id of the node's kernel, which containers share. Null if it is unknown, or the operator has named the host. */
+  readonly bootId: string | null
   /** The size of the node's disk, or null if it is unknown. */
   readonly capacityBytes: number | null
 }

@@ -98,13 +98,14 @@ export class StatsPoller {
     const polled = this.#nodes.get(node)
     const {
       locality = [],
+      bootId = null,
       capacityBytes = null,
       availableBytes = null,
       isFull = false,
       busyPercent = 0,
     } = polled?.stats ?? {}
     const health = polled === undefined ? 'suspect' : this.#healthOf(polled, deadAfterMs)
-    return { node, locality, capacityBytes, availableBytes, isFull, busyPercent, health }
+    return { node, locality, bootId, capacityBytes, availableBytes, isFull, busyPercent, health }
   }
 
   #healthOf({ stats, missed, silentBeforeMs, joiningUntil }: PolledNode, deadAfterMs: number): NodeHealth {
