@@ -62,7 +62,9 @@ describe.concurrent('a node notices, refuses writes, and keeps running', () => {
     await db.put('a', 1)
     const root = node.directory
     await damage({ root, wal: join(root, 'wal'), state: join(root, 'state') }, () => db.put('a', 1))
-    expect(await node.lines.find(LOST)).toMatch(named)
+    await node.lines.find(LOST)
+    // A sync may notice the damage first, and names only what it checks.
+    await expect.poll(async () => (await db.cluster.status()).nodes[0]!.lostFiles?.join(', ')).toMatch(named)
     await expect(db.put('b', 1)).rejects.toThrow('were deleted or replaced')
     expect(await db.getMany(['a', 'b'])).toEqual([1, undefined])
     expect(await (await get(node, '/readyz')).json()).toEqual({ ready: false, reason: 'data files lost' })

@@ -150,6 +150,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     ],
     logger,
   })
+  options.files.onLostFiles = (paths) => fileMonitor.onFound(paths)
   const store: Store = new Store({
     lostFiles: () => fileMonitor.lostFiles,
     limits,

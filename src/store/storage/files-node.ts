@@ -1,12 +1,14 @@
-import { readSync } from 'node:fs'
+import { existsSync, fstatSync, readSync } from 'node:fs'
 import { type FileHandle, open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type Metrics, silentMetrics } from '../../common/base/ports.js'
 import { makeDurableDirectory, syncDirectory } from './directories.js'
 import { diskSpaceOf } from './disk-space.js'
 import type { Files, WalFile } from './files.js'
+import { IDENTITY_FILE } from './identity.js'
 import { findTwice, statIfExists } from './lost-files.js'
 import { SyncThread } from './sync-thread.js'
+import { WAL_DIRECTORY } from './wal/segments.js'
 
 /**
  * A new segment is zero-filled and synced in chunks of this size, so that a WAL sync never waits behind the whole file.
@@ -19,6 +21,11 @@ const FILL_BYTES = 2 * 1024 * 1024
 const FILL_WRITE_BYTES = 32 * 1024
 /** The length of a `WrittenSample`. It covers the header of a batch. */
 const SAMPLE_BYTES = 64
+/**
+ * Every sync checks that these still exist, besides the segment that it wrote. They stand for the data directory and its
+ * two folders. `LostFilesMonitor` checks all files, which takes too long for a sync.
+ */
+const REQUIRED_PATHS = [IDENTITY_FILE, WAL_DIRECTORY, 'state/CURRENT']
 
 /** The first bytes of a completed write. If the file no longer has them, it was overwritten in place, as `cp` does. */
 interface WrittenSample {
@@ -30,6 +37,8 @@ interface WrittenSample {
 export interface RealFiles extends Files {
   /** The paths of the open WAL files that have been deleted or replaced. */
   findLostWalFiles(): Promise<readonly string[]>
+  /** Called when a WAL sync finds that files were deleted or replaced, before that sync completes. */
+  onLostFiles: (paths: readonly string[]) => void
   close(): Promise<void>
 }
 
@@ -44,12 +53,14 @@ export async function openNodeFiles(directory: string, metrics: Metrics = silent
 class NodeFiles implements RealFiles {
   readonly #directory: string
   readonly #metrics: Metrics
-  readonly #thread = new SyncThread()
+  readonly #thread: SyncThread
   readonly #walFiles = new Map<string, NodeWalFile>()
+  onLostFiles: RealFiles['onLostFiles'] = () => {}
 
   constructor(directory: string, metrics: Metrics) {
     this.#directory = directory
     this.#metrics = metrics
+    this.#thread = new SyncThread(REQUIRED_PATHS.map((path) => this.#path(path)))
   }
 
   async list(directory: string): Promise<string[]> {
@@ -85,7 +96,11 @@ class NodeFiles implements RealFiles {
 
   #addWalFile(path: string, handle: FileHandle, size: number): WalFile {
     const onClose = () => this.#walFiles.delete(path)
-    const file = new NodeWalFile({ handle, size, thread: this.#thread, metrics: this.#metrics, onClose })
+    const onLost = (): void => {
+      const missing = REQUIRED_PATHS.filter((required) => !existsSync(this.#path(required)))
+      this.onLostFiles(missing.length > 0 ? missing : [path])
+    }
+    const file = new NodeWalFile({ handle, size, thread: this.#thread, metrics: this.#metrics, onClose, onLost })
     this.#walFiles.set(path, file)
     return file
   }
@@ -145,20 +160,34 @@ class NodeFiles implements RealFiles {
   }
 }
 
+interface NodeWalFileDeps {
+  readonly handle: FileHandle
+  readonly size: number
+  readonly thread: SyncThread
+  readonly metrics: Metrics
+  readonly onClose: () => void
+  /** Called when a sync finds that this file or one of `REQUIRED_PATHS` is lost. */
+  readonly onLost: () => void
+}
+
 class NodeWalFile implements WalFile {
   readonly size: number
   readonly #handle: FileHandle
   readonly #thread: SyncThread
   readonly #metrics: Metrics
   readonly #onClose: () => void
+  readonly #onLost: () => void
+  readonly #linksMin: number
   #isClosed = false
   #newestSample: WrittenSample | null = null
   /** The newest sample at the last successful check. Later ones may have been written on top of a foreign copy. */
   #checkedSample: WrittenSample | null = null
 
-  constructor(deps: { handle: FileHandle; size: number; thread: SyncThread; metrics: Metrics; onClose: () => void }) {
+  constructor(deps: NodeWalFileDeps) {
+    this.#onLost = deps.onLost
     this.#onClose = deps.onClose
     this.#handle = deps.handle
+    this.#linksMin = Math.min(fstatSync(deps.handle.fd).nlink, 1)
     this.size = deps.size
     this.#thread = deps.thread
     this.#metrics = deps.metrics
@@ -170,8 +199,9 @@ class NodeWalFile implements WalFile {
     const sample = { at: write.at, bytes: Buffer.from(write.bytes.subarray(0, SAMPLE_BYTES)) }
     // Batches follow each other, but recovery rewrites earlier parts of a segment.
     if (write.at < (this.#newestSample?.at ?? 0) + SAMPLE_BYTES) this.#forgetSamples()
-    this.#thread.write({ fd: this.#handle.fd, ...write }, (error) => {
+    this.#thread.write({ fd: this.#handle.fd, linksMin: this.#linksMin, ...write }, (error, isLost) => {
       if (error === null) this.#addSample(sample)
+      if (error === null && isLost) this.#onLost()
       this.#metrics.observe('wal_fsync_seconds', (performance.now() - startedMs) / 1_000)
       this.#metrics.observe('wal_batch_bytes', bytes)
       done(error)
@@ -205,7 +235,10 @@ class NodeWalFile implements WalFile {
   /** If the previous write has vanished, its sample is kept: the new write on top of a foreign copy would hide that. */
   #addSample(sample: WrittenSample): void {
     try {
-      if (!this.#isClosed && !this.#has(this.#newestSample)) this.#checkedSample = this.#newestSample
+      if (!this.#isClosed && !this.#has(this.#newestSample)) {
+        this.#checkedSample = this.#newestSample
+        this.#onLost()
+      }
     } catch {
       // A read error proves nothing about the file's content, and must not fail a write that has succeeded.
     }

@@ -40,11 +40,20 @@ export class LostFilesMonitor {
   readonly #logger: Logger
   #timer: NodeJS.Timeout | undefined
   #isStopped = false
+  /** Whether `onFound` was called during the running check, which may then have looked too early. */
+  #isCheckOutdated = false
 
   constructor(deps: { find: () => Promise<readonly string[]>; logger: Logger }) {
     this.#find = deps.find
     this.#logger = deps.logger
     void this.#check()
+  }
+
+  /** Takes lost files that were found in another way. They count until a later check finds none. */
+  onFound(paths: readonly string[]): void {
+    if (this.#isStopped || this.lostFiles.length > 0) return
+    this.#isCheckOutdated = true
+    this.#report(paths)
   }
 
   stop(): void {
@@ -54,10 +63,11 @@ export class LostFilesMonitor {
 
   async #check(): Promise<void> {
     const startedMs = performance.now()
+    this.#isCheckOutdated = false
     // Other errors prove nothing about the files, and the code that uses those reports them.
     const found = await this.#find().catch(() => this.lostFiles)
     if (this.#isStopped) return
-    this.#report(found.slice(0, REPORTED_MAX))
+    if (!this.#isCheckOutdated) this.#report(found.slice(0, REPORTED_MAX))
     const pauseMs = Math.max((performance.now() - startedMs) / TIME_SHARE_MAX, INTERVAL_MS.min)
     this.#timer = setTimeout(() => void this.#check(), Math.min(pauseMs, INTERVAL_MS.max)).unref()
   }

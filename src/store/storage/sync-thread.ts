@@ -7,6 +7,8 @@ import { assert } from '../../common/base/assert.js'
  */
 export const REQUESTS = 0
 export const RESPONSES = 1
+/** After a write, 1 if its file or one of the required paths has been deleted, and otherwise 0. */
+export const IS_LOST = 2
 
 /**
  * Memory shared between the main thread and the sync thread, describing one write at a time. Passing messages instead
@@ -14,13 +16,15 @@ export const RESPONSES = 1
  */
 export interface SyncChannel {
   readonly counters: Int32Array
-  /** The arguments of the write: [file descriptor, offset in the buffer, length, position in the file]. */
+  /** The arguments of the write: [file descriptor, offset in the buffer, length, position in the file, `linksMin`]. */
   readonly write: Float64Array
   /**
    * Carries the buffer to the sync thread, unless it is the same shared buffer as last time. In the other direction it
    * carries the error of a failed write, posted before the response count is incremented.
    */
   readonly port: MessagePort
+  /** Paths without which a synced write would not survive a restart. */
+  readonly requiredPaths: readonly string[]
 }
 
 export interface SyncFailure {
@@ -32,7 +36,12 @@ interface Write {
   readonly fd: number
   readonly bytes: Uint8Array
   readonly at: number
+  /** With fewer hard links, the file was deleted. It is 0 on file systems that do not count them, and otherwise 1. */
+  readonly linksMin: number
 }
+
+/** `isLost` tells that the write has succeeded, but its file or one of the required paths no longer exists. */
+type OnWritten = (error: Error | null, isLost: boolean) => void
 
 interface Thread extends SyncChannel {
   readonly worker: Worker
@@ -46,14 +55,19 @@ interface Thread extends SyncChannel {
  */
 export class SyncThread {
   #thread: Thread | null = null
-  readonly #queue: { readonly write: Write; readonly done: (error: Error | null) => void }[] = []
+  readonly #queue: { readonly write: Write; readonly done: OnWritten }[] = []
+  readonly #requiredPaths: readonly string[]
+
+  constructor(requiredPaths: readonly string[]) {
+    this.#requiredPaths = requiredPaths
+  }
 
   /**
    * Queues a write and its sync. Bytes in a SharedArrayBuffer are not copied and must not change until `done`; other
    * bytes are copied. Reuse one shared buffer: the thread's garbage collector does not know its size, so an abandoned
    * buffer may stay allocated for hours.
    */
-  write(write: Write, done: (error: Error | null) => void): void {
+  write(write: Write, done: OnWritten): void {
     this.#queue.push({ write, done })
     if (this.#queue.length === 1) this.#submit(write)
   }
@@ -64,18 +78,19 @@ export class SyncThread {
     this.#thread = null
   }
 
-  #submit({ fd, bytes, at }: Write): void {
+  #submit({ fd, bytes, at, linksMin }: Write): void {
     this.#thread ??= this.#start()
     const { counters, write, port } = this.#thread
     write[0] = fd
     write[1] = this.#shareBytes(this.#thread, bytes)
     write[2] = bytes.length
     write[3] = at
+    write[4] = linksMin
     const response = Atomics.waitAsync(counters, RESPONSES, counters[RESPONSES]!)
     Atomics.add(counters, REQUESTS, 1)
     Atomics.notify(counters, REQUESTS)
     assert(response.async, 'the sync thread responded without a request')
-    void response.value.then(() => this.#finish(failureOf(port)))
+    void response.value.then(() => this.#finish(failureOf(port), counters[IS_LOST] === 1))
   }
 
   /** Makes the bytes accessible to the sync thread, and returns their offset in its buffer. */
@@ -94,9 +109,10 @@ export class SyncThread {
 
   #start(): Thread {
     const { port1: port, port2: workerPort } = new MessageChannel()
-    const counters = new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT))
-    const write = new Float64Array(new SharedArrayBuffer(4 * Float64Array.BYTES_PER_ELEMENT))
-    const workerData: SyncChannel = { counters, write, port: workerPort }
+    const counters = new Int32Array(new SharedArrayBuffer(3 * Int32Array.BYTES_PER_ELEMENT))
+    const write = new Float64Array(new SharedArrayBuffer(5 * Float64Array.BYTES_PER_ELEMENT))
+    const requiredPaths = this.#requiredPaths
+    const workerData: SyncChannel = { counters, write, port: workerPort, requiredPaths }
     const worker = new Worker(new URL('./sync-worker.js', import.meta.url), {
       name: 'WAL sync',
       // Do not inherit Node's flags: some are valid only for the main thread and would stop the worker from starting.
@@ -106,16 +122,16 @@ export class SyncThread {
     })
     worker.on('error', (error: Error) => {
       this.#thread = null
-      while (this.#queue.length > 0) this.#queue.shift()!.done(error)
+      while (this.#queue.length > 0) this.#queue.shift()!.done(error, false)
     })
-    return { worker, counters, write, port, buffer: null }
+    return { worker, counters, write, port, requiredPaths, buffer: null }
   }
 
-  #finish(error: Error | null): void {
+  #finish(error: Error | null, isLost: boolean): void {
     const { done } = this.#queue.shift()!
     const [next] = this.#queue
     if (next !== undefined) this.#submit(next.write)
-    done(error)
+    done(error, isLost)
   }
 }
 

@@ -1,11 +1,11 @@
-import { fdatasyncSync, writeSync } from 'node:fs'
+import { existsSync, fdatasyncSync, fstatSync, writeSync } from 'node:fs'
 import { receiveMessageOnPort, workerData } from 'node:worker_threads'
-import { REQUESTS, RESPONSES, type SyncChannel, type SyncFailure } from './sync-thread.js'
+import { IS_LOST, REQUESTS, RESPONSES, type SyncChannel, type SyncFailure } from './sync-thread.js'
 
 /**
  * Entry point of the WAL sync thread (see sync-thread.ts). Writes, syncs and responds in a loop until it is terminated.
  */
-const { counters, write, port } = workerData as SyncChannel
+const { counters, write, port, requiredPaths } = workerData as SyncChannel
 let buffer: ArrayBufferLike = new ArrayBuffer(0)
 for (let requests = 0; ;) {
   // Sleep until the main thread increments the request count. It posts a buffer first, unless the last one is reused.
@@ -20,13 +20,15 @@ for (let requests = 0; ;) {
 }
 
 function writeAndSync(): SyncFailure | null {
-  const [fd, offset, length, at] = write as unknown as [number, number, number, number]
+  const [fd, offset, length, at, linksMin] = write as unknown as [number, number, number, number, number]
   const bytes = new Uint8Array(buffer, offset, length)
   try {
     for (let written = 0; written < length;) {
       written += writeSync(fd, bytes, written, length - written, at + written)
     }
     fdatasyncSync(fd)
+    // Writes to a deleted file succeed. Checking after the sync also finds a deletion during it.
+    counters[IS_LOST] = Number(fstatSync(fd).nlink < linksMin || !requiredPaths.every((path) => existsSync(path)))
     return null
   } catch (error) {
     const { code, message } = error as { code?: unknown; message: string }

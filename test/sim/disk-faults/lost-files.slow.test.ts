@@ -119,3 +119,23 @@ it('if a node with lost files is the only one that its leader can reach, reads c
     const { manifest } = await new BackupWorkload(fixture.cluster, new SeededRandom(1)).backup().snapshot()
     expect(manifest.chunks.reduce((sum, { records }) => sum + records, 0)).toBe(1)
   }))
+
+it.each([
+  ['the leader', [1], 'OK'],
+  ['one follower', [2], 'OK'],
+  ['both followers', [2, 3], 'OUTCOME_UNKNOWN'],
+  ['the leader and a follower', [1, 2], 'OUTCOME_UNKNOWN'],
+])('if %s lost files during a write (nodes %j), it ends with %s', (_, lost, outcome) =>
+  withPlacementFixture({ ranges: 1 }, async ({ cluster, db, replica, sleep }) => {
+    await db.cluster.transferLeader({ range: 2, to: 1 })
+    await db.put('a', 1)
+    const before = replica(1, 2)!.raft.lastIndex
+    const put = db.put('a', 2, { timeout: '3s' }).then(
+      () => 'OK',
+      ({ code }: { code: string }) => code,
+    )
+    while (replica(1, 2)!.raft.lastIndex === before) await sleep(0.01)
+    for (const node of lost) cluster.node(node).disk.lostFiles = ['wal/0000000001.seg']
+    expect(await put).toBe(outcome)
+  }),
+)

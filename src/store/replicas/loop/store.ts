@@ -274,6 +274,7 @@ export class Store {
     // Handle corruption before finished WAL batches. A batch may hold a replica's first checkpoint, which marks its
     // change log as intact unless the replica is already known to be corrupt.
     if (this.#serving) this.#handleCorruptions()
+    if (this.#serving) this.#components.diskSpace.reportNewlyLostFiles()
     writer.drainFinished()
     const active = this.#serving ? this.#handleInputs() : []
     this.#isReadingInputs = false

@@ -145,6 +145,21 @@ export class DiskSpace {
   }
 
   /**
+   * A node with lost files without which the range's committed entries may not be on a majority. Null if there is none.
+   * Only the leader knows which replicas have the entries.
+   */
+  nodeThatLostCommits(replica: Replica): NodeId | null {
+    if (this.#reports.size === 0 && !this.hasLostFiles(this.#deps.self)) return null
+    const voter = replica.descriptor.replicas.find(({ node, role }) => role !== 'learner' && this.hasLostFiles(node))
+    if (voter === undefined) return null
+    const { commit, persisted, progress } = replica.raft.status()
+    const matches = [...progress, { replica: replica.id, match: persisted }]
+    const holders = matches.filter(({ match }) => match >= commit).map((holder) => holder.replica)
+    const isStored = this.#isLiveQuorum(replica, (node, id) => !this.hasLostFiles(node) && holders.includes(id))
+    return isStored ? null : voter.node
+  }
+
+  /**
    * Whether the range can commit without the nodes that have lost files. A reachable node is not enough: it may have lost
    * its voter, or be cut off from the leader.
    */
@@ -223,6 +238,14 @@ export class DiskSpace {
   #isFullAt(replica: Replica, id: ReplicaId): boolean {
     const node = replica.nodeOf(id)
     return node !== null && this.isFull(node)
+  }
+
+  /**
+   * Tells the peers at once if this node has just found that it lost files. Call it before a sync is acknowledged, so that
+   * the leaders know what that acknowledgement is worth.
+   */
+  reportNewlyLostFiles(): void {
+    if (!this.#hadLostFiles && this.hasLostFiles(this.#deps.self)) this.poll()
   }
 
   /** While the local disk is full, notifies the peers and transfers leaderships away. Call it every 200 ms. */

@@ -67,7 +67,7 @@ export interface RequestHandlerDeps {
   monotonicMs(): number
   readonly diskSpace: Pick<
     DiskSpace,
-    'isLocalDiskFull' | 'quorumHasSpace' | 'hasIntactQuorum' | 'reliedOnNodeWithLostFiles'
+    'isLocalDiskFull' | 'quorumHasSpace' | 'hasIntactQuorum' | 'reliedOnNodeWithLostFiles' | 'nodeThatLostCommits'
   >
   /** Whether the version is too far ahead of the cluster's clocks, and no local Raft log has reached it either. */
   isTooFarAhead(version: Version): boolean
@@ -536,7 +536,9 @@ export class RequestHandler {
    */
   #admitWrite(request: WriteRequest | SplitRequest, sink: ReplySink): Replica | null {
     const local = this.#deps.replicas.get(request.range)
-    const canDeduplicate = request.origin !== null && local?.hasState === true
+    // A retry that cannot be acknowledged takes the normal path, which redirects or refuses it before its deadline.
+    const canDeduplicate =
+      request.origin !== null && local?.hasState === true && this.#deps.diskSpace.nodeThatLostCommits(local) === null
     const known = canDeduplicate ? local.machine.sessions.lookup(request.origin) : null
     if (known !== null) {
       this.#settle(request, sink, known)
@@ -559,10 +561,25 @@ export class RequestHandler {
 
   #settle(request: RangeRequest, sink: ReplySink, settled: ProposalResult): void {
     const result = request.kind === 'write' ? this.#deps.transactions.onResult(request, settled) : settled
+    if (result.kind === 'written' && this.#rejectIfNotDurable(request, sink)) return
     this.#deps.outbox.reply(
       sink,
       outcomeReply(request.id, result, () => this.#deps.routes.forKeys(requestKeys(request))),
     )
+  }
+
+  /**
+   * Withholds the acknowledgement of an applied write, and returns true, if lost files may hold a copy that it needs. The
+   * client's retry succeeds once a majority has it in intact files.
+   */
+  #rejectIfNotDurable(request: RangeRequest, sink: ReplySink): boolean {
+    const replica = this.#deps.replicas.get(request.range)
+    const node = replica === undefined ? null : this.#deps.diskSpace.nodeThatLostCommits(replica)
+    if (replica === undefined || node === null) return false
+    const problem = `the write may not be durable, because data files of node ${node} were deleted or replaced`
+    const message = `${problem}. Do not restart that node: see \`holdfast status\``
+    this.reject(request, sink, failure('OUTCOME_UNKNOWN', message, { routes: this.#deps.routes.of(replica) }))
+    return true
   }
 
   /** Answers a read whose index is applied, as soon as it is admitted. */
