@@ -469,6 +469,7 @@ const SERVER_PORTS: readonly string[] = [
   'src/store/storage/lock.ts',
   'src/store/storage/lost-files.ts',
   'src/store/storage/memory.ts',
+  'src/store/storage/purge-record.ts',
   'src/store/storage/sync-thread.ts',
 ]
 

@@ -226,6 +226,11 @@ const defaults = {
   scanPauseMsMax: 3_600_000,
   /** Reads pin history for at most this long beyond `historyRetentionMs`. */
   historyPinMsMax: 86_400_000,
+  /**
+   * The longest time between two purges of deleted data from a node's files. With `historyPinMsMax`, it leaves a purge
+   * almost a day of the week that the erasure guide promises.
+   */
+  purgeIntervalMs: 5 * 86_400_000,
   /** How often the replicas of a range that was written to compare digests. */
   digestIntervalMs: 600_000,
   /** How far a version from a peer or client may be ahead of the cluster's time before it is rejected. */

@@ -22,6 +22,7 @@ import type { LevelDb } from '../../store/storage/leveldb/database.js'
 import { openStateDb } from '../../store/storage/leveldb/open.js'
 import { LostFilesMonitor } from '../../store/storage/lost-files.js'
 import { openMemberWal } from '../../store/storage/member-wal.js'
+import { openPurgeRecord } from '../../store/storage/purge-record.js'
 import { storageSizes } from '../../store/storage/sizing.js'
 import { openStateStore } from '../../store/storage/state/state-store.js'
 import { GrpcPeers } from '../peers/peers.js'
@@ -110,6 +111,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     const reason = health.kind === 'lost' ? health.reason : health.corruption.reason
     logger.log('error', `the state is ${health.kind}: ${reason}`)
   }
+  const purgeRecord = await openPurgeRecord(options.files)
   const state = openStateStore({
     db,
     limits: { ...limits, latestCacheBytes: sizes.latestCacheBytes },
@@ -167,6 +169,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     softwareVersion: packageVersion(),
     incarnation,
     bootstrap,
+    purgeRecord,
     wal,
     state,
     codec: replicaCodec,
@@ -189,6 +192,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     await peers.close()
     await wal.close()
     await state.close()
+    await purgeRecord.close()
   }
   try {
     await unlessWalBlocks(wal, new Promise<void>((resolve) => store.start(resolve)))

@@ -304,6 +304,8 @@ export interface Wal {
    * items in the meantime. A failed write or fsync is fatal, so there is no error result.
    */
   append(items: readonly WalItem[], done: () => void): void
+  /** Makes the next append start a new segment, so that the present one is deleted once its entries are truncated. */
+  endSegment(): void
   /**
    * Returns a reader for the range's Raft log. A read stops before the first corrupt entry, and must not start at one.
    */
@@ -571,6 +573,10 @@ export interface StateStore {
    * not null. A poll after a restart starts the compaction again.
    */
   compact(request: { readonly start: boolean }): CompactionResult | Error | null
+  /** The number of times that rows were deleted since the store was opened. */
+  readonly deleteCount: number
+  /** Removes the bytes of all rows that were deleted before the call from the database's files. */
+  purge(done: (isPurged: boolean) => void): void
   /**
    * Runs one bounded pass of MVCC garbage collection from the start of the span, deleting versions that no read at or
    * above `gcThreshold` can see. Both `gcThreshold` and `checkpointVersion` must come from the last durable checkpoint.

@@ -248,6 +248,12 @@ export class SimNodeProcess<Node extends NodeMachine> {
       state,
       disk: this.#node.disk.usage,
       lostFiles: () => this.#node.disk.lostFiles,
+      purgeRecord: {
+        lastMs: this.#node.disk.purgedAtMs,
+        save: (wallMs) => {
+          this.#node.disk.purgedAtMs = wallMs
+        },
+      },
       stateVerdict,
       peerRegistry,
       codec: { ...replicaCodec, rangeVersion: this.#node.rangeVersion },

@@ -63,6 +63,10 @@ export class ObservedWal implements Wal {
     })
   }
 
+  endSegment(): void {
+    this.#wal.endSegment()
+  }
+
   reader(range: RangeId): LogReader {
     return this.#wal.reader(range)
   }

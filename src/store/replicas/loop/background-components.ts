@@ -4,9 +4,11 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Clock, Logger, Metrics, Random } from '../../../common/base/ports.js'
 import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
 import type { Lock } from '../../kv/transactions/table.js'
+import type { PurgeRecord } from '../../storage/purge-record.js'
 import type { StateStore, Wal } from '../../storage/types.js'
 import { Drain } from '../background/drain.js'
 import { GcScheduler } from '../background/gc/garbage-collector.js'
+import { Purger } from '../background/gc/purger.js'
 import { hasUncheckpointedThresholds, ThresholdAdvancer } from '../background/gc/threshold-advancer.js'
 import { MembershipChanger } from '../background/membership/membership-changer.js'
 import { OrphanedReplicas } from '../background/membership/orphaned-replicas.js'
@@ -47,6 +49,7 @@ export interface BackgroundDeps {
   readonly factory: ReplicaFactory
   readonly wal: Wal
   readonly state: StateStore
+  readonly purgeRecord: PurgeRecord
   readonly writer: WalWriter
   readonly stateSync: StateSync
   readonly diskSpace: DiskSpace
@@ -104,6 +107,7 @@ const INTERVAL_TICKS = {
   merges: 25,
   rangeVersions: 50,
   replay: 25,
+  purge: 25,
   expiringRanges: 50,
 } as const
 
@@ -126,6 +130,7 @@ export class BackgroundComponents {
   readonly expirer: Expirer
   readonly versions: RangeVersions
   readonly #collector: GcScheduler
+  readonly #purger: Purger
   readonly #mergeCleaner: MergeCleaner
   readonly #skippedSplits: SkippedSplits
   readonly #tombstones: TombstoneCollector
@@ -251,6 +256,7 @@ export class BackgroundComponents {
     const sync = (done: () => void) => stateSync.start(done)
     const snapshots = () => [...this.sender.pinnedStates, ...this.receiver.pinnedStates]
     this.#collector = new GcScheduler({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs })
+    this.#purger = new Purger({ ...deps, self: deps.self.node })
     this.#thresholds = new ThresholdAdvancer({ ...deps, replicas: deps.recent })
   }
 
@@ -292,6 +298,7 @@ export class BackgroundComponents {
     pollWhileWaiting(1, this.merger)
     every(INTERVAL_TICKS.replay, { hasWork: () => stateSync.isReplayLong, run: () => stateSync.request() })
     pollWhileWaiting(INTERVAL_TICKS.rangeVersions, versions)
+    pollWhileWaiting(INTERVAL_TICKS.purge, this.#purger)
   }
 
   /**

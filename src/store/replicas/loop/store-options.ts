@@ -5,6 +5,7 @@ import type { OverloadDetector } from '../../../common/base/overload.js'
 import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../../../common/base/ports.js'
 import type { NodeSecurity } from '../../../common/protocol/status.js'
 import type { AppliedEntry } from '../../kv/state-machine.js'
+import type { PurgeRecord } from '../../storage/purge-record.js'
 import type { DiskUsage, StateDbHealth, StateStore, Wal } from '../../storage/types.js'
 import type { BootstrapConfig } from '../base/bootstrap-config.js'
 import type { NodeSite, PeerRegistry, PeerTransport } from '../base/ports.js'
@@ -26,6 +27,7 @@ export interface StoreOptions {
   readonly disk: DiskUsage
   /** Some of the data files that were deleted or replaced, although the node needs them. By default there are none. */
   lostFiles?(): readonly string[]
+  readonly purgeRecord: PurgeRecord
   readonly wal: Wal
   readonly state: StateStore
   readonly codec: EntryCodec

@@ -77,8 +77,8 @@ export class Checkpoints {
   }
 
   /**
-   * Allows truncation up to an applied entry that is corrupt. Lagging replicas could not catch up past it from this log
-   * anyway.
+   * Allows truncation up to an entry although lagging replicas need it. Either it is corrupt, so that they could not catch
+   * up past it from this log anyway, or it is being purged.
    */
   allowTruncationTo(index: LogIndex): void {
     if (index > this.#forcedTruncationIndex) this.#forcedTruncationIndex = index

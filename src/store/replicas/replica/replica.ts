@@ -521,6 +521,11 @@ export class Replica implements WalClient, Schedulable {
     return { applied: this.applied, ...this.#checkpoints.truncatable({ last, allPersisted }) }
   }
 
+  /** Stops retaining the entries up to `index` for other replicas. One that still needs them gets a snapshot. */
+  releaseLogUpTo(index: LogIndex): void {
+    this.#checkpoints.allowTruncationTo(index)
+  }
+
   allowTruncationTo(index: LogIndex): void {
     this.#checkpoints.allowTruncationTo(index)
     this.raft.reportCorruptEntry(index)

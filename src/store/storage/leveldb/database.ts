@@ -25,7 +25,7 @@ import { type CompactionStats, parseCompactionStats, StallMeter } from './compac
 import { Compactor } from './compactor.js'
 import type { CorruptionFile } from './corruption-file.js'
 import { inspectDatabase } from './inspect.js'
-import { ManifestTail, userKey } from './manifest.js'
+import { ManifestTail, readManifest, userKey } from './manifest.js'
 import { NeededFiles } from './needed-files.js'
 import { listOrphanedTables } from './orphaned-tables.js'
 import { hasCorruptRecord } from './repair-tables.js'
@@ -35,6 +35,7 @@ import { Seeker } from './seeker.js'
 import { type LevelSyncer, syncLogFiles } from './sync-files.js'
 import { TableFile } from './table-file.js'
 import { verifyTable } from './verify-table.js'
+import { writeManifest } from './write-manifest.js'
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>
 
@@ -141,6 +142,8 @@ export class LevelDb implements StateDb {
   readonly #knownProblems = new Map<number, string>()
   /** A compaction hit a corrupt table without reporting which, so the next reopen must verify all of them. */
   #isCorrupt = false
+  /** Whether everything was compacted since the database was opened, as it is to remove erased data. */
+  #isFullyCompacted = false
   #writtenBytes = 0
   onCorruptTable: () => void = () => {}
   onSlowMiss: (miss: SlowMiss) => void = () => {}
@@ -237,6 +240,7 @@ export class LevelDb implements StateDb {
   compact(request: CompactionRequest, done: (result: CompactionResult | Error) => void): void {
     const { directory, backoff } = this.#deps
     const compactor = new Compactor({ directory, backoff, level: this.#level, manifest: this.#manifest }, request)
+    this.#isFullyCompacted ||= request.isForced
     toCallbacks(compactor.run(), done, done)
   }
 
@@ -462,6 +466,8 @@ export class LevelDb implements StateDb {
     if (lossReason !== null) throw new Error(`completed writes are missing: ${lossReason}`)
     if (corruption !== null) await retryWhileFull(() => this.#deps.corruptionFile.add(corruption), shouldWait)
     await retryWhileFull(repair, shouldWait)
+    if (this.#isFullyCompacted) await retryWhileFull(() => dropCompactionPointers(directory), shouldWait)
+    this.#isFullyCompacted = false
     this.#knownProblems.clear()
     this.#isCorrupt = false
     this.#level = await retryWhileFull(() => openLevel(directory, sizes), shouldWait)
@@ -474,6 +480,15 @@ export class LevelDb implements StateDb {
     }
     return corruption
   }
+}
+
+/**
+ * LevelDB copies the key at which each level was last compacted from one MANIFEST to the next, even after that key was
+ * deleted. It is only a hint, which `writeManifest` leaves out. The database must be closed.
+ */
+async function dropCompactionPointers(directory: string): Promise<void> {
+  const manifest = await readManifest(directory)
+  if (manifest !== null) await writeManifest(directory, manifest, manifest)
 }
 
 /**

@@ -30,6 +30,8 @@ export class CompactionScheduler {
   #slowestMiss: SlowMiss | null = null
   #cancelMissTimer: (() => void) | null = null
   #cancelTimer: (() => void) | null = null
+  /** The callers of `compactAll` that wait for the next round. */
+  #waiters: ((result: CompactionResult | Error) => void)[] = []
   #forced: 'none' | 'pending' | CompactionResult | Error = 'none'
 
   constructor(deps: CompactionSchedulerDeps) {
@@ -57,6 +59,12 @@ export class CompactionScheduler {
     return null
   }
 
+  /** Calls `done` after a round over all rows that starts after this call. */
+  compactAll(done: (result: CompactionResult | Error) => void): void {
+    this.#waiters.push(done)
+    this.#maybeStart()
+  }
+
   close(): void {
     this.#isClosed = true
     this.#cancelMissTimer?.()
@@ -65,7 +73,7 @@ export class CompactionScheduler {
 
   #maybeStart(): void {
     if (this.#isRunning || this.#isClosed) return
-    if (this.#forced === 'pending' || this.#isDue) return this.#run()
+    if (this.#forced === 'pending' || this.#waiters.length > 0 || this.#isDue) return this.#run()
     if (!this.#isRequested) return
     this.#cancelTimer ??= this.#deps.clock.setTimer(this.#delayMs, () => {
       this.#isDue = true
@@ -89,7 +97,8 @@ export class CompactionScheduler {
 
   #run(): void {
     const { db, read, remove, logger } = this.#deps
-    const isForced = this.#forced === 'pending'
+    const waiters = this.#waiters.splice(0)
+    const isForced = this.#forced === 'pending' || waiters.length > 0
     this.#cancelTimer?.()
     this.#cancelTimer = null
     this.#isRequested = false
@@ -104,6 +113,7 @@ export class CompactionScheduler {
         this.#isRequested = true
         this.#delayMs = RETRY_MS
       } else this.#delayMs = Math.max(DELAY_MS_MIN, DELAY_MS_PER_TABLE * result.tables)
+      for (const done of waiters) done(result)
       this.#maybeStart()
     })
   }

@@ -110,6 +110,7 @@ class LevelStateStore implements StateStore {
   readonly #corruption: CorruptionReporter
   readonly gaps: StateGapFiller
   #marker: number
+  #deleteCount = 0
   /** An upper bound on the versions of all records. */
   #newestVersion: Version
 
@@ -155,12 +156,20 @@ class LevelStateStore implements StateStore {
       writer: this.#writer,
       emptySpans: this.#emptySpans,
     })
-    const onDeleted = () => this.#compactions.request()
+    const onDeleted = (): void => {
+      this.#deleteCount++
+      this.#compactions.request()
+    }
     this.#deletions = new DeleteScheduler({ db, queue: this.#queue, writer: this.#writer, clock, limits, onDeleted })
     this.#compactions = new CompactionScheduler({
       ...{ db, clock, logger },
       read: (start) => barrier.read(start),
-      remove: (keys, done) => this.#deletions.remove(keys, () => done()),
+      remove: (keys, done) =>
+        this.#deletions.remove(keys, () => {
+          // A compaction deletes only keys that do not exist. If those counted, each purge would cause another.
+          this.#deleteCount--
+          done()
+        }),
     })
     db.onSlowMiss = (miss) => this.#compactions.onSlowMiss(miss)
     this.#throttle = new GcThrottle(clock, backoff)
@@ -423,6 +432,18 @@ class LevelStateStore implements StateStore {
   }
 
   readonly compact: StateStore['compact'] = (request) => this.#compactions.force(request)
+
+  get deleteCount(): number {
+    return this.#deleteCount
+  }
+
+  purge(done: (isPurged: boolean) => void): void {
+    this.#compactions.compactAll((result) => {
+      if (result instanceof Error) return done(false)
+      // The MANIFEST has keys of all tables that existed since the database was opened, and only reopening replaces it.
+      this.#writer.repair(() => done(!this.#writer.isFull))
+    })
+  }
 
   readonly estimateSplit: StateStore['estimateSplit'] = (work, done) =>
     estimateSplit({ db: this.#db, reader: this.#reader }, work, done)

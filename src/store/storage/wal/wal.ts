@@ -45,6 +45,7 @@ class SegmentedWal implements Wal {
   #appendedBytes = 0
   /** The size of the newest segment's preamble. */
   #preambleBytes = 0
+  #isSegmentEnded = false
   #isOpen = true
   #isWriting = false
   /** Set while `close` waits for a write. */
@@ -131,10 +132,16 @@ class SegmentedWal implements Wal {
     })
   }
 
+  endSegment(): void {
+    this.#isSegmentEnded = true
+  }
+
   #appendRecords(records: readonly WalRecord[], done: () => void): void {
     const batch = this.#encoder.encode(records)
     const { current } = this.#segments
-    if (this.#offset + batch.length > current.bytes) return this.#roll(records, done)
+    // Without space for the next segment, this one must last as long as it can.
+    const isEnded = this.#isSegmentEnded && !this.isFull
+    if (isEnded || this.#offset + batch.length > current.bytes) return this.#roll(records, done)
     if (batch.length > this.#nextBatchBytesMax)
       return this.#raiseSizeLimit(batch.length, () => this.#appendRecords(records, done))
     this.#write(current, batch, { done })
@@ -193,6 +200,7 @@ class SegmentedWal implements Wal {
       return this.#raiseSizeLimit(batch.length, () => this.#roll(records, done))
     this.#segments.advance(batch.length, (segment) => {
       this.#offset = 0
+      this.#isSegmentEnded = false
       this.#write(segment, batch, { done })
     })
   }

@@ -64,6 +64,9 @@ export class SimDisk {
   /** The files that the node believes to be deleted or replaced. Their contents are not affected. */
   lostFiles: readonly string[] = []
 
+  /** The wall time of the node's last purge. */
+  purgedAtMs: number | null = null
+
   /** Whether the next crash tears the WAL write in progress, so that only its first part survives. */
   tearNextWrite = false
 
