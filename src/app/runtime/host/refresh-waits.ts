@@ -1,4 +1,5 @@
-import { awaitsMigration, isRefreshing } from '../../model/entity/indexes/progress.js'
+import { awaitsMigration } from '../../model/entity/indexes/migration.js'
+import { isRefreshing } from '../../model/entity/indexes/progress.js'
 import { indexingCodeOf } from '../owner/indexes/shard-indexes.js'
 import type { HostServices } from '../owner/services.js'
 import type { LocalHost } from '../routing/router.js'

@@ -5,8 +5,6 @@
  * A build takes the entities in the order of their ids. A refresh is needed because new code may load a stored state
  * differently, as through a migration.
  */
-import { hasRulesOf09 } from '../app-format.js'
-import type { EntityDefinition } from '../definition.js'
 import { type IndexCatalog, isCurrentIndex } from './catalog.js'
 
 /** An entity that cannot be indexed. */
@@ -95,19 +93,6 @@ export function withCode(progress: IndexProgress, code: IndexingCode, isMigratio
 /** Whether the shard is comparing its entries with the states of another version. Until then, they may not be read. */
 export function isMigrating({ isMigration, refreshFrom }: IndexProgress): boolean {
   return isMigration === true && refreshFrom !== null
-}
-
-/**
- * Whether a migration lies between the states that were indexed and those that this definition loads, in either
- * direction. A version without one, as for a new event, leaves the indexes readable.
- */
-export function awaitsMigration(progress: IndexProgress, definition: EntityDefinition): boolean {
-  if (!hasRulesOf09(definition) || maintainedIds(progress).length === 0) return false
-  if (isMigrating(progress)) return true
-  const indexed = progress.code.schemaVersion
-  // A refresh sets `usesMigrations` anew, so one that was interrupted has not found out.
-  if (indexed > definition.schemaVersion) return progress.usesMigrations || progress.refreshFrom !== null
-  return definition.migrations.keys().some((from) => Number(from) >= indexed)
 }
 
 /** Records how far an index is complete. Null means that it is ready. */

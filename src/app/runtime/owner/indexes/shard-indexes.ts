@@ -16,8 +16,8 @@ import {
 } from '../../../model/entity/indexes/catalog.js'
 import { findUnknownField, type IndexSpec, signatureOf } from '../../../model/entity/indexes/definition.js'
 import { type Entries, type EntriesOrError, excessOf, NO_ENTRIES } from '../../../model/entity/indexes/entries.js'
+import { awaitsMigration } from '../../../model/entity/indexes/migration.js'
 import {
-  awaitsMigration,
   type Blocker,
   type Build,
   type IndexingCode,
