@@ -1,8 +1,8 @@
-import { findNaN } from '../../model/entity/live/new-fields.js'
 import { LIVE_STATE_BYTES_MAX } from '../../model/entity/live/state.js'
 import type { EntityMachine } from '../../model/entity/machine.js'
 import { entityName } from '../../model/entity/rows.js'
 import { describeUsage, isOverHalf, type Usage } from '../../model/entity/state/usage.js'
+import { invalidValuesIn } from '../../model/entity/values/invalid-values.js'
 import type { FailureIndex } from './failures.js'
 import type { ShardServices } from './services.js'
 
@@ -19,8 +19,8 @@ const NAN_ADVICE =
 /** What is needed of an `Activation`. */
 interface CheckedEntity {
   readonly machine: EntityMachine | null
-  /** `bytes` is the size of the last checkpoint that this host has written, or 0. `nanPlace` is undefined before any tick. */
-  readonly live: { readonly bytes: number; readonly nanPlace: string | null | undefined } | null
+  /** `bytes` is the size of the last checkpoint that this host has written, or 0. `invalidValue` is undefined before any tick. */
+  readonly live: { readonly bytes: number; readonly invalidValue: string | null | undefined } | null
 }
 
 interface Measurement<T> {
@@ -31,14 +31,14 @@ interface Measurement<T> {
 
 /**
  * Reports the entities of a shard that use more than half of a limit, so that an operator learns of a growing collection
- * before its commands fail (decision 0089). It also reports those that have stored NaN, which is the usual sign of a
- * forgotten migration (decision 0266). Only entities in memory are checked, because no others can change.
+ * before its commands fail (decision 0089). It also reports those that have stored NaN or an invalid date before
+ * their app's upgrade from 0.8.0 was finalized. Only entities in memory are checked, because no others can change.
  */
 export class StateWarnings {
   readonly #shard: ShardServices & { readonly failures: FailureIndex }
   /** The last measurement of each state that may be large. */
   readonly #sizes = new WeakMap<EntityMachine, Measurement<number>>()
-  readonly #nanPlaces = new WeakMap<EntityMachine, Measurement<string | null>>()
+  readonly #invalidValues = new WeakMap<EntityMachine, Measurement<string | null>>()
   /** One mistake affects many entities, so only the first of a shard is logged. */
   #hasLoggedNaN = false
 
@@ -96,11 +96,11 @@ export class StateWarnings {
   #checkNaN(machine: EntityMachine, live: CheckedEntity['live']): void {
     const hasWarning = this.#shard.failures.warningOf(machine.key.id, 'nan', 'state') !== undefined
     if (machine.hasStoredNaN || hasWarning) {
-      const place = this.#measure(machine, this.#nanPlaces, () => findNaN(machine.state))
-      this.#reportNaN(machine, 'state', place)
+      const find = () => invalidValuesIn(machine.state, 'state').next().value ?? null
+      this.#reportNaN(machine, 'state', this.#measure(machine, this.#invalidValues, find))
     }
-    const livePlace = live === null ? null : live.nanPlace
-    if (livePlace !== undefined) this.#reportNaN(machine, 'live', livePlace)
+    const inLiveState = live === null ? null : live.invalidValue
+    if (inLiveState !== undefined) this.#reportNaN(machine, 'live', inLiveState)
   }
 
   /** Returns the result of `measure` for the state, as it was at most `MEASURE_INTERVAL_MS` ago. */
@@ -119,8 +119,8 @@ export class StateWarnings {
     this.#shard.failures.setWarning(key.id, 'size', part, text)
   }
 
-  #reportNaN({ key }: EntityMachine, part: Part, place: string | null): void {
-    const text = place === null ? null : `the value at ${part}${place} is NaN. ${NAN_ADVICE}`
+  #reportNaN({ key }: EntityMachine, part: Part, problem: string | null): void {
+    const text = problem === null ? null : `${problem}. ${NAN_ADVICE}`
     this.#shard.failures.setWarning(key.id, 'nan', part, text)
     if (text === null || this.#hasLoggedNaN) return
     this.#hasLoggedNaN = true

@@ -3,7 +3,7 @@ import { entity } from '../../../../src/app/index.js'
 import type { Checkpoint } from '../../../../src/app/model/entity/live/types.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
-import { scenario } from './fixtures.js'
+import { scenario, setAppFormat } from './fixtures.js'
 import { SHARD } from './live-fixture.js'
 import { join } from './presence-fixture.js'
 
@@ -17,6 +17,8 @@ interface World {
 
 interface Release {
   readonly version?: number
+  /** The app's format, which the first release sets. */
+  readonly format?: number
   readonly durableMigrations?: Record<number, (old: never) => unknown>
   readonly migrations?: Record<
     number,
@@ -61,6 +63,7 @@ async function playThrough(first: Release, ...others: Release[]): Promise<{ worl
   await scenario({ modules: [Room] }, async ({ app, cluster, hosts: [host] }) => {
     const readCheckpoint = async () =>
       (await cluster.db.get<Checkpoint>(keys.index(SHARD, 'live', 'a')))!.state as { ticks: number; world: World }
+    if (first.format !== undefined) await setAppFormat(cluster, first.format)
     const room = app.entity(Room, 'a')
     await Promise.all([room.seat('ann'), room.seat('bob')])
     join(app, 'ann')
@@ -100,30 +103,6 @@ describe('a running match gets a new live field', () => {
       { ball: { x: 1, spin: { rate: 2 } } },
     ],
     [
-      'in all items of a list, including those that ticks have added',
-      moved,
-      (seats) => ({ runners: seats.map(() => ({ x: 0, hits: [] })) }),
-      { runners: [0, 0, 7].map((x) => ({ x, hits: [] })) },
-    ],
-    [
-      'in the values of a Map',
-      {
-        start: (seats) => ({ players: new Map(byName(seats, () => ({}))) }),
-        play: (world) => world.players.delete('ann'),
-      },
-      (seats) => ({ players: new Map(byName(seats, () => ({ hp: 3 }))) }),
-      { players: new Map([['bob', { hp: 3 }]]) },
-    ],
-    [
-      'in the entries of an object whose keys are ids',
-      {
-        start: (seats) => Object.fromEntries(byName(seats, () => ({}))),
-        play: (world) => Object.assign(world, { cid: {} }),
-      },
-      (seats) => Object.fromEntries(byName(seats, () => ({ hp: 3 }))),
-      { ann: { hp: 3 }, bob: { hp: 3 }, cid: { hp: 3 } },
-    ],
-    [
       'whose value follows from the key',
       { start: (seats) => Object.fromEntries(byName(seats, () => ({}))) },
       (seats) => Object.fromEntries(byName(seats, (team) => ({ team }))),
@@ -138,6 +117,42 @@ describe('a running match gets a new live field', () => {
     const start = () => ({ bonus: 1 })
     const taken = { start, play: (world: World) => delete world.bonus }
     expect(await playThrough({ start: () => ({}) }, taken, { start })).toEqual({ world: {} })
+  })
+})
+
+describe.each<[string, Release, Release['start'], object]>([
+  [
+    'in all items of a list, including those that ticks have added',
+    moved,
+    (seats) => ({ runners: seats.map(() => ({ x: 0, hits: [] })) }),
+    { runners: [0, 0, 7].map((x) => ({ x, hits: [] })) },
+  ],
+  [
+    'in the values of a Map',
+    {
+      start: (seats) => ({ players: new Map(byName(seats, () => ({}))) }),
+      play: (world) => world.players.delete('ann'),
+    },
+    (seats) => ({ players: new Map(byName(seats, () => ({ hp: 3 }))) }),
+    { players: new Map([['bob', { hp: 3 }]]) },
+  ],
+  [
+    'in the entries of an object whose keys are ids',
+    {
+      start: (seats) => Object.fromEntries(byName(seats, () => ({}))),
+      play: (world) => Object.assign(world, { cid: {} }),
+    },
+    (seats) => Object.fromEntries(byName(seats, () => ({ hp: 3 }))),
+    { ann: { hp: 3 }, bob: { hp: 3 }, cid: { hp: 3 } },
+  ],
+])('a new field %s', (_, first, start, world) => {
+  it('fails the ticks, because only a migration knows its value', async () => {
+    const { error } = await playThrough(first, { start })
+    expect(error).toMatch(/is in the items of a collection.*live\.migrations/)
+  })
+
+  it('is added until the upgrade is finalized', async () => {
+    expect(await playThrough({ ...first, format: 9 }, { start })).toEqual({ world })
   })
 })
 
@@ -211,6 +226,11 @@ describe('a higher version', () => {
       { runners: [{ x: 7, fuel: 5 }], wind: 1 },
     ],
     [
+      'takes a new field of items from its migration',
+      [{ ...second, start: () => ({ runners: [{ x: 0, fuel: 1 }] }) }],
+      { runners: [{ x: 7, fuel: 5 }] },
+    ],
+    [
       'gives a migration the durable state',
       [{ ...second, migrations: { 1: (old, { seats }) => ({ ...old, world: { seats } }) } }],
       { seats: ['ann', 'bob', 'cid'] },
@@ -230,6 +250,8 @@ describe('a higher version', () => {
   it.each<[string, Release, string]>([
     ['throws', broken, 'live.migrations[1] failed'],
     ['returns nothing', migrating(() => {}), 'or null to start again'],
+    ['sets a field to undefined', migrating((old) => ({ ...old, ticks: undefined })), 'live.ticks is undefined'],
+    ['computes NaN', { ...second, migrations: { 1: double } }, 'live.world.runners[0].fuel is NaN'],
     ['is asynchronous', migrating(async (old) => old), 'must be synchronous'],
     ['changes the durable state', migrating((_, { seats }) => seats.pop()), 'only reducers may'],
     ['is missing for a renamed field', { version: 2, start: () => ({ racers: [] }) }, 'may replace world.runners'],

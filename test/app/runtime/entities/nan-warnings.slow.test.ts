@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { problemsText } from '../../../../cli/output/problems.js'
 import { entity } from '../../../../src/app/index.js'
 import { readAppHealth } from '../../../../src/platform/deploy/health.js'
-import { type Fixture, scenario } from './fixtures.js'
+import { type Fixture, scenario, setAppFormat } from './fixtures.js'
 import { join } from './presence-fixture.js'
 
 /** The line was stored before it had a quantity. */
@@ -40,7 +40,14 @@ const Room = entity(
   },
 )
 
-const withRooms = (body: (fixture: Fixture) => Promise<void>) => scenario({ modules: [Room] }, body)
+/** Once the upgrade is finalized, no new NaN can be stored. */
+function withRooms(body: (fixture: Fixture) => Promise<void>): Promise<void> {
+  return scenario({ modules: [Room] }, async (fixture) => {
+    await setAppFormat(fixture.cluster, 9)
+    await body(fixture)
+  })
+}
+
 const change = ({ app }: Fixture, name: Change) => app.entity(Room, 'a').change(name)
 const warning = (place: string) => [{ kind: 'nan', id: 'a', cause: expect.stringContaining(`${place} is NaN`) }]
 

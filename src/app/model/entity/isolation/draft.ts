@@ -12,7 +12,9 @@ import { isBytes } from '../../../../common/base/bytes.js'
 import { DeltaBuilder, type ReducerTrace, UNCHANGED } from '../delta/builder.js'
 import { valueAt } from '../delta/undo-log.js'
 import { appLimits } from '../limits.js'
+import { describeInvalidValue, isInvalidValue } from '../values/invalid-values.js'
 import { cloneValue, encode, encodeIfFits } from '../values/values.js'
+import { expectUntouchedFacade } from './collection-facade.js'
 import { type Contents, hasContents, restoreContents } from './contents.js'
 import { type DraftAccess, DraftArray } from './draft-array.js'
 import { DraftNode } from './draft-node.js'
@@ -40,7 +42,7 @@ export interface ReducerCost {
  * values that shares no object with anything else. The time this takes depends on what the reducer accesses, not on the
  * size of the state. See decision 0052.
  *
- * @param onNaN - Called if the reducer has stored NaN.
+ * @param onInvalidValue - Called with its description if the reducer has stored NaN or an invalid date. It may throw.
  * @returns The encoded delta from the old state to the new one, or null if the reducer has changed nothing.
  * @throws If the reducer throws or breaks a rule. The state must then be discarded.
  */
@@ -48,14 +50,14 @@ export function reduce(
   state: object,
   cost: ReducerCost,
   reducer: (draft: object) => void,
-  onNaN?: () => void,
+  onInvalidValue?: (problem: string) => void,
 ): Uint8Array | null {
   const draft = new Draft()
   try {
     reducer(draft.wrap(state, 0))
     draft.finish(state)
     cost.addedBytes += draft.addedBytes
-    if (draft.hasStoredNaN) onNaN?.()
+    if (draft.invalidValue !== null) onInvalidValue?.(draft.invalidValue)
   } finally {
     draft.close()
   }
@@ -89,7 +91,9 @@ interface OwnLeaf {
 class Draft implements DraftAccess, ReducerTrace {
   operations = 0
   addedBytes = 0
-  hasStoredNaN = false
+  facades: object[] | null = null
+  /** Describes the first NaN or invalid date that the reducer has stored. */
+  invalidValue: string | null = null
   readonly #nodes = new Map<object, DraftNode>()
   readonly #external = new Map<object, Contents>()
   /** The state's own dates and byte arrays that the reducer has read. They have no proxy, but are not external. */
@@ -143,7 +147,9 @@ class Draft implements DraftAccess, ReducerTrace {
 
   /** Validates what the reducer has changed, and replaces external objects with copies. */
   finish(state: object): void {
+    this.facades?.forEach(expectUntouchedFacade)
     this.#visit(state)
+    if (this.#ownLeaves !== null) this.#checkOwnDates(this.#ownLeaves)
     if (this.#hasChangedConstant) throw changedConstantError('it stored')
   }
 
@@ -181,7 +187,7 @@ class Draft implements DraftAccess, ReducerTrace {
     if (!isObject(value)) {
       this.addedBytes += PART_BYTES_MAX + (typeof value === 'string' ? 3 * value.length : 0)
       if (typeof value !== 'number') expectStorablePart(value, this.#path)
-      else if (Number.isNaN(value)) this.hasStoredNaN = true
+      else this.#noteIfInvalid(value)
       return value
     }
     const object = this.#admit(value)
@@ -267,7 +273,10 @@ class Draft implements DraftAccess, ReducerTrace {
     if (this.#path.length > DEPTH_MAX) throw this.#tooDeep()
     expectStorablePart(object, this.#path)
     this.addedBytes += PART_BYTES_MAX
-    if (isDate(object)) return cloneValue(object)
+    if (isDate(object)) {
+      this.#noteIfInvalid(object)
+      return cloneValue(object)
+    }
     if (isBytes(object)) {
       this.addedBytes += object.length
       return copyBytes(object)
@@ -280,6 +289,18 @@ class Draft implements DraftAccess, ReducerTrace {
     const copy: Record<string, unknown> = {}
     for (const [key, item] of Object.entries(object)) copy[this.#visit(key) as string] = this.#visitChild(key, item)
     return copy
+  }
+
+  #noteIfInvalid(value: number | Date): void {
+    if (Number.isNaN(Number(value))) this.invalidValue ??= describeInvalidValue(this.#path.join('.'), value)
+  }
+
+  /** A date has no proxy, so a call such as `setDate(NaN)` shows only in a comparison with its copy. */
+  #checkOwnDates(leaves: ReadonlyMap<object, OwnLeaf>): void {
+    for (const [leaf, { key, original }] of leaves) {
+      const hasBecomeInvalid = isInvalidValue(leaf) && !isInvalidValue(original)
+      if (hasBecomeInvalid) this.invalidValue ??= describeInvalidValue(`the field ${String(key)}`, leaf)
+    }
   }
 
   /** Checks the nesting limit for a subtree that the reducer has moved deeper into the state. */

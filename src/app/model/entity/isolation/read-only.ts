@@ -1,6 +1,7 @@
 import { copyBytes } from '../../../../client/data/buffers.js'
 import { isEqualValue } from '../values/equality.js'
 import { cloneValue } from '../values/values.js'
+import { expectUntouchedFacade } from './collection-facade.js'
 import { isObject, type StateAccess, StateNode, stateError } from './state-proxy.js'
 
 /** Whether a part of a state is a date or bytes. These are mutable, but do not work behind a proxy. */
@@ -18,6 +19,7 @@ export function copyOfLeaf(leaf: Date | Uint8Array): Date | Uint8Array {
  */
 export class ReadOnlyAccess implements StateAccess {
   operations = 0
+  facades: object[] | null = null
   readonly #proxies = new Map<object, object>()
   #leafCopies: Map<object, object> | null = null
   /** Every copy of a date or bytes that was handed out, with its value at that time. */
@@ -41,6 +43,7 @@ export class ReadOnlyAccess implements StateAccess {
 
   /** Throws if the code has changed its copy of a date or bytes, since that change would be dropped. Call it last. */
   finish(): void {
+    this.facades?.forEach(expectUntouchedFacade)
     if (this.#handedOut.every(({ copy, original }) => isEqualValue(original, copy))) return
     throw stateError(
       'it tried to change a date or bytes in the state: only reducers may change it. Emit an event, or work on a copy',

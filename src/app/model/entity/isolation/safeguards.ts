@@ -6,7 +6,7 @@ import type { EntityDefinition } from '../definition.js'
 import type { AppLimits } from '../limits.js'
 import { decode, encodeChecked } from '../values/values.js'
 import { protectPrototypes } from './built-ins.js'
-import { type ReducerCost, reduce } from './draft.js'
+import { reduce } from './draft.js'
 import { ReadOnlyAccess } from './read-only.js'
 import { expectUnshared, type SharingScope } from './shared-objects.js'
 
@@ -20,8 +20,8 @@ export interface Safeguards {
   expectUnshared(what: string, value: unknown, scope?: SharingScope): void
   /** Checks the data of an emitted event. */
   acceptEvent(data: unknown, limits: AppLimits, scope: SharingScope): AcceptedEvent
-  /** Runs a reducer, and calls `onNaN` if it stores NaN. Returns the encoded delta, or null if there is none to store. */
-  reduce(state: object, cost: ReducerCost, reducer: (state: object) => void, onNaN?: () => void): Uint8Array | null
+  /** Runs a reducer. Returns the encoded delta, or null if there is none to store. */
+  readonly reduce: typeof reduce
   /** Whether `reduce` reports every change as a delta. If not, a load runs the reducers again. */
   readonly recordsDeltas: boolean
 }

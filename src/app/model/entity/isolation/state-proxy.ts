@@ -1,11 +1,14 @@
 import { PROXY_TARGET } from '../../../../client/data/encodable.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { ARRAY_READS, methodOf } from './array-reads.js'
+import { createFacade } from './collection-facade.js'
 
 /** Decides what user code sees of a state, and what it may change. */
 export interface StateAccess {
   /** The number of operations so far, as a measure of CPU time that needs no clock. */
   operations: number
+  /** The sets and maps that the code has got. Once it has returned, pass each to `expectUntouchedFacade`. */
+  facades: object[] | null
   /** Returns what the code gets for `value`, which is stored in `node` under `key`. */
   read(node: StateNode, key: unknown, value: object): object
   /** Called before every change, with no value for a removal. Returns what to store, or throws. */
@@ -33,6 +36,7 @@ export function stateError(message: string): HoldfastError {
  */
 export class StateNode implements ProxyHandler<object> {
   readonly target: object
+  /** What user code gets. For a set or a map, it is a facade. */
   readonly proxy: object
   /** The distance from the root of the state, when the node was first read. */
   readonly depth: number
@@ -53,7 +57,11 @@ export class StateNode implements ProxyHandler<object> {
     this.target = target
     this.depth = depth
     this.minLength = Array.isArray(target) ? target.length : 0
-    this.proxy = new Proxy(target, this)
+    if (isCollection(target)) {
+      this.proxy = createFacade(this)
+      access.facades ??= []
+      access.facades.push(this.proxy)
+    } else this.proxy = new Proxy(target, this)
   }
 
   get(target: object, key: string | symbol): unknown {
@@ -74,7 +82,7 @@ export class StateNode implements ProxyHandler<object> {
   set(target: object, key: string | symbol, value: unknown): boolean {
     if (key === '__proto__') throw protoKeyError()
     const isArray = Array.isArray(target)
-    if (typeof key === 'symbol' || isCollection(target) || (isArray && key !== 'length' && !isIndex(key)))
+    if (typeof key === 'symbol' || (isArray && key !== 'length' && !isIndex(key)))
       throw stateError(`the state can't be stored with a property ${String(key)} on this ${target.constructor.name}`)
     const properties = target as Properties
     const stored = this.#access.write(this, key, value)

@@ -16,10 +16,11 @@ export function withoutState(tail: LogTail): LogTail {
 /**
  * Replaces the state with one that has been rebuilt from the events.
  *
- * @throws HoldfastError `TOO_LARGE` if the state cannot be stored. The machine must then be discarded.
+ * @throws HoldfastError `TOO_LARGE` or `COMMAND_FAILED` if the state cannot be stored. The machine must then be discarded.
  */
 export function replaceState(machine: EntityMachine, state: unknown, nowMs: number): Transition {
   const draft = machine.beginTransition({ kind: 'rebuild' }, nowMs)
+  machine.expectValidValues(state)
   machine.setState(state)
   draft.commit.setsState = true
   draft.needsSnapshot = true

@@ -7,10 +7,12 @@
  * *sample*. If the baseline is `{ x: 0 }` and the samples are `{ x: 0, speed: 1 }`, then `speed` is new. Several
  * samples are taken, because the function may use random numbers.
  *
- * `findNaN` gives a warning for many of the new fields that this misses, since arithmetic on a missing field yields NaN.
+ * A new field gets only the value that `initialState` gives that very field. The items of a collection have no such
+ * counterpart: that all sampled runners start with `team: 0` says nothing about the runner that a tick has added. So a
+ * new field of items is an error, until a migration has set it.
  */
 
-import { isObject, stateError } from '../isolation/state-proxy.js'
+import { stateError } from '../isolation/state-proxy.js'
 import { kindOf, namesOf } from '../state/fields.js'
 import { isEqualValue, isRecord } from '../values/equality.js'
 import { cloneValue } from '../values/values.js'
@@ -32,17 +34,29 @@ interface Place {
 }
 
 type Change =
-  | { readonly type: 'added'; readonly objects: readonly Properties[]; readonly field: string; readonly value: unknown }
+  | {
+      readonly type: 'added'
+      readonly name: string
+      readonly objects: readonly Properties[]
+      readonly field: string
+      readonly value: unknown
+    }
   | { readonly type: 'removed' }
   | { readonly type: 'unconvertible'; readonly problem: string }
 
 /**
  * Adds to `restored` the fields that the samples from `create` have and the baseline `before` lacks.
  *
+ * @param options.fillsItems - Until the upgrade from 0.8.0 is finalized, all items get a value on which the samples agree.
  * @returns The new baseline, or null if the old one still has the right fields.
  * @throws HoldfastError `COMMAND_FAILED` if the right values cannot be known.
  */
-export function addNewFields(restored: object, before: unknown, create: () => unknown): unknown {
+export function addNewFields(
+  restored: object,
+  before: unknown,
+  create: () => unknown,
+  options: { readonly fillsItems: boolean },
+): unknown {
   const changesIn = (samples: readonly unknown[]) => [
     ...findChanges({ name: '', restored: [restored], before: [before], after: samples.map((each) => [each]) }),
   ]
@@ -50,14 +64,22 @@ export function addNewFields(restored: object, before: unknown, create: () => un
   if (changesIn([first]).length === 0) return null
   const changes = changesIn([first, ...Array.from({ length: SAMPLES - 1 }, create)])
   for (const change of changes) {
-    if (change.type === 'unconvertible') {
-      const advice = 'convert the live state in live.migrations, under a higher version than the one that stored it'
-      throw stateError(`${change.problem}; ${advice}`)
-    }
+    if (change.type === 'unconvertible') throw unconvertibleError(change.problem)
     if (change.type !== 'added') continue
+    if (!options.fillsItems && isInCollection(change.name) && change.objects.length > 0)
+      throw unconvertibleError(`the new live field ${change.name} is in the items of a collection`)
     for (const object of change.objects) object[change.field] = cloneValue(change.value)
   }
   return changes.length === 0 ? null : first
+}
+
+function unconvertibleError(problem: string): Error {
+  const advice = 'convert the live state in live.migrations, under a higher version than the one that stored it'
+  return stateError(`${problem}; ${advice}`)
+}
+
+function isInCollection(name: string): boolean {
+  return name.includes('[]')
 }
 
 function* findChanges(place: Place): Generator<Change> {
@@ -93,7 +115,7 @@ function* findChangesInObjects(place: Place): Generator<Change> {
   for (const field of names) yield* findChanges(inside(place, pathOf(place, field), (value) => valuesOf(value, field)))
 
   // An object whose values are all objects may be a map from ids, such as `players: { ann: {…} }`. If a tick has added
-  // `bob`, no sample has that key. So `bob` gets the same new fields as the entries that the samples do have.
+  // `bob`, no sample has that key. So `bob` needs the same new fields as the entries that the samples do have.
   if (!after.flatMap((object) => valuesOf(object)).every(isRecord)) return
   const entries = inside(place, `${place.name}[]`, valuesOf)
   const sampledKeys = new Set([...names, ...allKeys(before)])
@@ -114,12 +136,11 @@ function* findValueOf(field: string, place: Place, removed: readonly string[]): 
   const name = pathOf(place, field)
   const objects = place.restored.filter(isRecord).filter((object) => valuesOf(object, field).length === 0)
   const values = place.after.flatMap((sample) => sample.flatMap((value) => valuesOf(value, field)))
-  const isInCollection = name.includes('[]')
   if (objects.length > 0 && removed.length > 0)
     yield { type: 'unconvertible', problem: `the new live field ${name} may replace ${pathOf(place, removed[0]!)}` }
-  else if (objects.length > 0 && isInCollection && !values.every((value) => isEqualValue(value, values[0])))
+  else if (objects.length > 0 && isInCollection(name) && !values.every((value) => isEqualValue(value, values[0])))
     yield { type: 'unconvertible', problem: `the new live field ${name} starts with another value in each item` }
-  else yield { type: 'added', objects, field, value: values[0] }
+  else yield { type: 'added', name, objects, field, value: values[0] }
 }
 
 /** Returns the place one level down, whose values `partsOf` takes from each value of this place. */
@@ -158,15 +179,4 @@ function onlyIn(objects: readonly Properties[], others: readonly Properties[]): 
 function commonKind(values: readonly unknown[]): string | undefined {
   const kinds = new Set(values.map(kindOf))
   return kinds.size === 1 ? [...kinds][0] : undefined
-}
-
-/** Returns the place of a NaN in a state, such as `.runners[2].x`, or null if it has none. */
-export function findNaN(value: unknown): string | null {
-  if (!isObject(value) || value instanceof Uint8Array) return Number.isNaN(value) ? '' : null
-  const entries = Array.isArray(value) || value instanceof Map ? value.entries() : Object.entries(value)
-  for (const [key, inner] of entries) {
-    const rest = findNaN(inner)
-    if (rest !== null) return (isRecord(value) ? `.${key}` : `[${key}]`) + rest
-  }
-  return null
 }

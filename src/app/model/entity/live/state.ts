@@ -5,6 +5,7 @@
  */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { hasRulesOf09 } from '../app-format.js'
 import { messageOf } from '../calls/outcome.js'
 import { type HandlerContext, runReducer } from '../context.js'
 import { freeze } from '../isolation/freeze.js'
@@ -12,6 +13,8 @@ import { isObject } from '../isolation/state-proxy.js'
 import type { EntityMachine, Transition } from '../machine.js'
 import { checkpointRow, type EntityKey, liveOriginRow, type RowWrite } from '../rows.js'
 import { applyBackfills } from '../state/fields.js'
+import { expectNoLostValue } from '../state/lost-values.js'
+import { findNewInvalidValue, invalidValueError, invalidValuesIn } from '../values/invalid-values.js'
 import {
   cloneValue,
   encode,
@@ -21,7 +24,7 @@ import {
   type SizeLimit,
 } from '../values/values.js'
 import { migrateCheckpoint, migrateOrigin } from './migrations.js'
-import { addNewFields, findNaN } from './new-fields.js'
+import { addNewFields } from './new-fields.js'
 import type { Checkpoint, LiveOrigin, StoredLiveState } from './types.js'
 import { WorkingCopy } from './working-copy.js'
 
@@ -49,8 +52,8 @@ export class LiveState {
   value: object | null = null
   /** The encoded size of the last checkpoint. */
   bytes = 0
-  /** Where the last tick has left a NaN, or null. It is undefined before the first tick. */
-  nanPlace: string | null | undefined
+  /** Describes a NaN or an invalid date that the last tick has left, or is null. It is undefined before the first tick. */
+  invalidValue: string | null | undefined
   readonly #key: EntityKey
   readonly #schemaVersion: number
   /** A checkpoint that another version has written, until a tick has converted it. */
@@ -97,7 +100,7 @@ export class LiveState {
         originRow = start.originRow ?? originRow
       }
       runReducer((state) => tick(Object.assign(ctx, { inputs }), state), working.root, undefined)
-      next = this.#capture(working)
+      next = this.#capture(machine, working)
     }
     // If the tick throws, this stays null, and the next tick starts again from `value`.
     this.#working = null
@@ -145,6 +148,8 @@ export class LiveState {
   #migrate(machine: EntityMachine, checkpoint: Checkpoint, durableState: unknown): Start | null {
     const state = migrateCheckpoint(machine.definition, checkpoint, durableState)
     if (state === null) return null
+    if (hasRulesOf09(machine.definition))
+      expectNoLostValue(state, 'live', { stored: () => checkpoint.state, initial: sampleOf(machine, machine.state) })
     const origin =
       this.#uncheckedOrigin && migrateOrigin(machine.definition, this.#uncheckedOrigin, checkpoint.schemaVersion)
     // Besides adding new fields, this throws if the fields have changed in a way that needs a migration, and none has
@@ -165,9 +170,14 @@ export class LiveState {
   }
 
   /** Checks what a tick has left, so that no later checkpoint can fail, and returns its frozen copy. */
-  #capture(working: WorkingCopy): object {
+  #capture({ definition }: EntityMachine, working: WorkingCopy): object {
     working.adopt()
-    this.nanPlace = working.hasNaN ? findNaN(working.root) : null
+    if (working.hasNaN && hasRulesOf09(definition)) {
+      const stored = () => this.value ?? this.#otherVersionCheckpoint?.state
+      const problem = findNewInvalidValue(working.root, 'live', stored)
+      if (problem !== null) throw invalidValueError(problem)
+    }
+    this.invalidValue = working.hasNaN ? (invalidValuesIn(working.root, 'live').next().value ?? null) : null
     working.hasNaN = false
     const next = freeze(working.root, this.value)
     // Encoding is slow, so it is skipped unless the state has changed and its estimated size is above the limit.
@@ -208,7 +218,8 @@ export function renewedOriginRow(machine: EntityMachine, { checkpoint, origin }:
  */
 function addFieldsSince({ durableState, initialState }: LiveOrigin, machine: EntityMachine, state: object): unknown {
   applyBackfills(durableState, machine.state, machine.definition.backfills ?? [])
-  return addNewFields(state, initialState, () => sampleOf(machine, durableState))
+  const fillsItems = !hasRulesOf09(machine.definition)
+  return addNewFields(state, initialState, () => sampleOf(machine, durableState), { fillsItems })
 }
 
 /**

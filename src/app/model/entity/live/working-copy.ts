@@ -7,6 +7,7 @@ import { DEPTH_MAX, expectStorable, tooDeepError } from '../isolation/freeze.js'
 import { createObjectTags } from '../isolation/object-tags.js'
 import { changedConstantError, expectUnsharedPart, type SharingScope } from '../isolation/shared-objects.js'
 import { isObject, stateError, targetOf } from '../isolation/state-proxy.js'
+import { isInvalidValue } from '../values/invalid-values.js'
 import { cloneValue } from '../values/values.js'
 
 type Properties = Record<string, unknown>
@@ -30,7 +31,7 @@ export class WorkingCopy {
   readonly root: object
   /** An upper bound of the encoded size, as of the last `adopt`. */
   bytesMax = 0
-  /** Whether a NaN has been found in this copy. */
+  /** Whether a NaN or an invalid date has been found in this copy. */
   hasNaN = false
   readonly #scope: SharingScope
   #pass = 1
@@ -97,6 +98,7 @@ export class WorkingCopy {
       }
     } else if (own instanceof Set) for (const member of own) this.#visit(member, depth)
     else if (own instanceof Uint8Array) this.bytesMax += own.length
+    else if (isInvalidValue(own)) this.hasNaN = true
   }
 
   /** Returns the object if it belongs to this copy, and otherwise a shallow copy that does. */

@@ -3,6 +3,7 @@ import type { ReducerCost } from '../isolation/draft.js'
 import { FrozenState } from '../isolation/frozen-state.js'
 import type { Safeguards } from '../isolation/safeguards.js'
 import type { Snapshot } from '../rows.js'
+import { invalidValueError } from '../values/invalid-values.js'
 import { decode, encode, encodeStrictly } from '../values/values.js'
 
 /** A state as it was loaded, before its migration. */
@@ -41,7 +42,7 @@ export class EntityState {
    * This is that number for the state as it was loaded.
    */
   readonly loadedBackfills: number
-  /** Whether a reducer has stored NaN since the load. It may be gone again. */
+  /** Whether a reducer has stored NaN or an invalid date since the load. It may be gone again. */
   hasStoredNaN = false
 
   constructor(value: unknown, unmigrated: UnmigratedState | null = null, loadedBackfills = 0) {
@@ -78,8 +79,14 @@ export class EntityState {
   }
 
   /** Runs a reducer. Returns its encoded delta, or null if there is none to store. */
-  change(safeguards: Safeguards, cost: ReducerCost, reducer: (state: object) => void): Uint8Array | null {
-    const delta = safeguards.reduce(this.value as object, cost, reducer, () => {
+  change(
+    safeguards: Safeguards,
+    cost: ReducerCost,
+    reducer: (state: object) => void,
+    invalidValues: 'refuse' | 'store',
+  ): Uint8Array | null {
+    const delta = safeguards.reduce(this.value as object, cost, reducer, (problem) => {
+      if (invalidValues === 'refuse') throw invalidValueError(problem)
       this.hasStoredNaN = true
     })
     if (delta === null) return null
