@@ -1,6 +1,7 @@
 // A value may be far larger than its memory, because it can refer to one string many times. So its size is counted
 // before it is encoded, and the count ends at the limit.
 import { Buffer } from 'node:buffer'
+import { brandClass } from '../../common/base/brand.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { limits } from '../../common/base/limits.js'
 import type { Condition } from '../../common/protocol/conditions.js'
@@ -25,6 +26,7 @@ export class ValueTooLargeError extends HoldfastError {
     this.size = size
   }
 }
+brandClass(ValueTooLargeError, 'ValueTooLargeError')
 
 /** A lower bound of a text's size as UTF-8. A text that is longer than `bytesMax` is not read. */
 export function leastBytesOf(text: string, bytesMax: number): number {
