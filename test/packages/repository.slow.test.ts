@@ -29,6 +29,7 @@ beforeAll(async () => {
   repository.write('examples/minimal/.env', 'TOKEN=secret')
   repository.write('examples/minimal/.holdfast/secrets.key', 'secret')
   repository.write('examples/minimal/node_modules/zod/index.js', '')
+  repository.write('dist/.tsbuildinfo', '{}')
   repository.link('node_modules', join(root, 'node_modules'))
   expect(await repository.run('npm pack --silent')).toBe(`holdfast-${packageVersion()}.tgz\n`)
 }, INSTALL_TIMEOUT_MS)
@@ -116,6 +117,10 @@ it('packs no secrets, data, packages or tests of the checkout', async () => {
   const files = (await repository.run(`tar -tzf ${tarball}`)).split('\n')
   expect(files).toContain('package/examples/minimal/app.ts')
   expect(files.filter((file) => /\/\.|\/node_modules\/|^package\/(dist\/)?test\//.test(file))).toEqual([])
+})
+
+it('makes the next build of the checkout a full one, since packing has overwritten its outputs', () => {
+  expect(existsSync(join(repository.path, 'dist/.tsbuildinfo'))).toBe(false)
 })
 
 it('refuses a global install from the git URL, and leaves nothing behind', async () => {

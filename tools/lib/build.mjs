@@ -20,6 +20,8 @@ export async function build(root) {
 
 /** Compiles only what users install. */
 export function buildProduct(root) {
+  // This overwrites outputs of the incremental build, which would not notice.
+  rmSync(join(root, 'dist', '.tsbuildinfo'), { force: true })
   return compile(root, 'tools/packages/tsconfig.json')
 }
 

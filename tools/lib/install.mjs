@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { runOrExit } from './processes.mjs'
 
@@ -23,6 +23,7 @@ export async function install(root) {
 export function adoptInstall(root) {
   const isComplete = existsSync(join(root, 'node_modules', 'typescript-native'))
   if (isComplete) writeFileSync(stampFileOf(root), stampOf(root))
+  else rmSync(stampFileOf(root), { force: true })
   return isComplete
 }
 
