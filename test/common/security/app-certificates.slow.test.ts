@@ -4,6 +4,10 @@ import type { AddressInfo } from 'node:net'
 import tls from 'node:tls'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
+import { keys } from '../../../src/app/model/entity/rows.js'
+import { readHome } from '../../../src/app/runtime/routing/home.js'
+import { readRegistry, registryChange } from '../../../src/app/runtime/routing/registry.js'
+import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { appUri } from '../../../src/common/security/certificates.js'
 import { readAppUser } from '../../../src/platform/runner/node/child/permissions.js'
 import { Box, TlsFixture } from './fixture.js'
@@ -48,6 +52,18 @@ it.each(['host-app', 'host-own', 'host-both'])('a host with the certificate %s i
   await fixture.open(await fixture.as(certName), { modules: [Box] })
   const caller = await fixture.open(await fixture.as('user-ann'))
   expect(await caller.entity(Box, 'a').add()).toEqual([1, null])
+})
+
+it('a host that may host only its own app raises it from format 8', async () => {
+  const { root } = fixture
+  const db = await fixture.as('host-own')
+  await (await fixture.open(db, { modules: [Box] })).close()
+  const home = { put: deployKeys.home('app'), value: { ...(await readHome(root, 'app')).home, format: 8 } }
+  // The host looks for runners only if the app is deployed.
+  const spec = { put: deployKeys.spec('app'), value: {} }
+  await root.batch([{ put: keys.format('app'), value: 8 }, home, spec, registryChange('app')], { codec: 'msgpack' })
+  await fixture.open(db, { modules: [Box] })
+  expect([(await readRegistry(root, 'app')).format.number, (await readHome(root, 'app')).home?.format]).toEqual([9, 9])
 })
 
 it.each(['blog', 'longer', 'misspelled'] as const)('a host does not start with the certificate of %s', async (user) => {
