@@ -54,7 +54,11 @@ export interface IndexHandle<Row, Values extends readonly unknown[]> {
    * ```
    */
   scanPage(query?: RowQuery<Values>): Promise<RowPage<Row>>
-  /** Iterates over rows page by page, so a row whose indexed fields change meanwhile can be missed or returned twice. */
+  /**
+   * Iterates over the rows as they were at one moment, so commands that run meanwhile neither add, hide nor repeat one.
+   *
+   * @throws HoldfastError `COMPACTED` if the scan runs for over a day, or pauses for over an hour.
+   */
   scan(query?: RowQuery<Values>): AsyncIterable<Row>
   /** Counts the rows within the bounds at one point in time. Its cost grows with their number. */
   count(bounds?: Pick<RowQuery<Values>, 'prefix' | 'start' | 'end'>): Promise<number>

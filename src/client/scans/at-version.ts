@@ -10,7 +10,7 @@ import type { Row } from '../../common/protocol/rows.js'
 import { HoldfastClient } from '../holdfast.js'
 import type { Holdfast } from '../types.js'
 import { countRows } from './count.js'
-import { mapRanges } from './ranges.js'
+import { mapRanges, renewPins } from './ranges.js'
 import { type RowScan, scanRows } from './scan.js'
 import { type SpanOptions, storedSpan } from './spans.js'
 
@@ -51,4 +51,11 @@ export function countAtVersion(db: Holdfast, { start, end }: Span, at: Version):
   const core = HoldfastClient.coreOf(db)!
   core.see(at)
   return countRows(core, { start, end, reverse: false, keysOnly: true, at }, FOLLOWER)
+}
+
+/** Protects a version from garbage collection in all ranges of the spans, for `readPinMs`. */
+export function pinVersion(db: Holdfast, spans: readonly Span[], at: Version): Promise<void> {
+  const core = HoldfastClient.coreOf(db)!
+  core.see(at)
+  return renewPins(core, { spans, at }, FOLLOWER)
 }

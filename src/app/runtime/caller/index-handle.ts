@@ -3,15 +3,16 @@ import { expectNoExtraArguments, expectOptions, invalidArgument } from '../../..
 import { nominalBackoffMs } from '../../../common/base/backoff.js'
 import { type Duration, durationMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { type AnyQuery, checkQuery, expectIdentifier, PAGE_ROWS } from '../../../common/base/index-keys.js'
+import { type AnyQuery, checkQuery, expectIdentifier } from '../../../common/base/index-keys.js'
 import { definitionOf, expectName } from '../../model/entity/definition.js'
 import { signatureOf } from '../../model/entity/indexes/definition.js'
 import { encodeChecked } from '../../model/entity/values/values.js'
 import type { IndexHandle, IndexStatus } from '../../model/index-types.js'
-import type { IndexRequest, IndexSelector } from '../base/messages.js'
+import type { IndexRequest, IndexScanStep, IndexSelector } from '../base/messages.js'
 import type { AnyIndexRow } from '../storage/indexes/read.js'
 import { describeNotReady } from '../storage/indexes/status.js'
 import { type AppContext, requestRepair } from './built-in.js'
+import { scanIndex } from './index-scan.js'
 
 /** This covers the build of a small index, so the first read after a start or a deploy usually succeeds. */
 const BUILD_WAIT_MS = 3_000
@@ -39,13 +40,7 @@ export class IndexClient implements IndexHandle<AnyIndexRow, readonly unknown[]>
   async *scan(query: AnyQuery = {}, ...extra: unknown[]): AsyncIterable<AnyIndexRow> {
     expectNoExtraArguments('scan', extra, ONE_QUERY)
     checkQuery(query)
-    let { cursor, limit: remaining = Number.POSITIVE_INFINITY } = query
-    do {
-      const page = await this.scanPage({ ...query, cursor, limit: Math.min(remaining, PAGE_ROWS) })
-      yield* page.rows
-      remaining -= page.rows.length
-      cursor = page.cursor
-    } while (cursor !== null && remaining > 0)
+    yield* scanIndex(this.#context.clock, query, (page, step) => this.#read('page', page, step))
   }
 
   async count(bounds: Pick<AnyQuery, 'prefix' | 'start' | 'end'> = {}, ...extra: unknown[]): Promise<number> {
@@ -76,9 +71,9 @@ export class IndexClient implements IndexHandle<AnyIndexRow, readonly unknown[]>
     await requestRepair(this.#context, this.#request('drop'), `the index ${this.#target.name} may have been dropped`)
   }
 
-  #read<T>(action: 'page' | 'count', query: AnyQuery): Promise<T> {
+  #read<T>(action: 'page' | 'count', query: AnyQuery, step?: IndexScanStep): Promise<T> {
     checkQuery(query)
-    const request = this.#request(action, query)
+    const request = this.#request(action, query, step)
     return this.#retryWhileBuilding(Math.min(BUILD_WAIT_MS, this.#context.timeoutMs), () => this.#send(request))
   }
 
@@ -99,8 +94,8 @@ export class IndexClient implements IndexHandle<AnyIndexRow, readonly unknown[]>
   }
 
   /** Any host of the type can answer. The request is routed by its `id` like a call, so a new id spreads the load. */
-  #request(action: IndexRequest['action'], query: AnyQuery = {}): IndexRequest {
-    const args = encodeChecked('the query', [query], this.#context.limits)
+  #request(action: IndexRequest['action'], query: AnyQuery = {}, step?: IndexScanStep): IndexRequest {
+    const args = encodeChecked('the query', step === undefined ? [query] : [query, step], this.#context.limits)
     return { op: 'index', ...this.#target, id: this.#context.newCallId(), action, args }
   }
 

@@ -4,7 +4,7 @@ import type { AnyQuery } from '../../../common/base/index-keys.js'
 import { decodeArguments, encode } from '../../model/entity/values/values.js'
 import type { IndexStatus } from '../../model/index-types.js'
 import { rethrowExpiredScan } from '../base/log.js'
-import { failureOf, type IndexRequest, overloaded, type Respond } from '../base/messages.js'
+import { failureOf, type IndexRequest, type IndexScanStep, overloaded, type Respond } from '../base/messages.js'
 import type { HostServices } from '../owner/services.js'
 import {
   countIndex,
@@ -13,6 +13,7 @@ import {
   resolveIndex,
   type StoredIndex,
 } from '../storage/indexes/read.js'
+import { beginIndexScan, continueIndexScan } from '../storage/indexes/scan.js'
 import { readIndexStatuses } from '../storage/indexes/status.js'
 import type { IndexRegistrar } from './index-registrar.js'
 
@@ -42,7 +43,6 @@ export class IndexService {
     this.requestsServed++
     this.#inFlight.set(type, inFlight + 1)
     this.#execute(request)
-      .catch(rethrowExpiredScan)
       .finally(() => this.#inFlight.set(type, this.#inFlight.get(type)! - 1))
       .then(
         (reply) => respond({ type: 'outcomes', outcomes: [encode({ reply })] }),
@@ -51,7 +51,16 @@ export class IndexService {
   }
 
   async #execute(request: IndexRequest): Promise<unknown> {
-    const { action, type, args } = request
+    const [query, step] = decodeArguments(request.args) as [AnyQuery, IndexScanStep?]
+    const view = request.action === 'page' ? step?.view : undefined
+    // Another attempt would choose a later version, which a scan that has begun cannot do.
+    if (view === undefined) return this.#executeAtLatestVersion(request, query, step).catch(rethrowExpiredScan)
+    const stored = await resolveIndex(this.#host.router.directory, request.type, request)
+    return continueIndexScan(this.#host.ports.db, stored, query, { ...step, view })
+  }
+
+  async #executeAtLatestVersion(request: IndexRequest, query: AnyQuery, step?: IndexScanStep): Promise<unknown> {
+    const { action, type } = request
     const { db } = this.#host.ports
     const { directory } = this.#host.router
     // `page` and `count` can use the cached list of indexes: they verify in the store that the index is complete at the
@@ -59,9 +68,9 @@ export class IndexService {
     if (action === 'page' || action === 'count') await this.#host.refreshWaits.wait(type)
     else await directory.refresh()
     const stored = await resolveIndex(directory, type, request)
-    const query = decodeArguments(args)[0] as AnyQuery
     switch (action) {
       case 'page':
+        if (step !== undefined) return beginIndexScan(db, stored, query)
         return readIndexPage(db, stored, query, await currentIndexVersion(db, stored))
       case 'count':
         return countIndex(db, stored, query, await currentIndexVersion(db, stored))
