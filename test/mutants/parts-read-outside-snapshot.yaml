@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/client/buckets/download.ts
     text: |-
-      key, head, snapshot)
+      Download(context, key, head, snapshot)
     replacement: |-
-      key, head, { getMany: context.db.getMany.bind(context.db), close: () => snapshot.close() })
+      Download(context, key, head, { getMany: context.db.getMany.bind(context.db), close: () => snapshot.close() })

@@ -75,8 +75,8 @@ describe('with any permissions and boundaries', () => {
       return scope.endsWith('*') ? key.startsWith(scope.slice(0, -1)) : key === scope
     })
 
-  it('a lookup gives each key one range, which is the true one if the key is usable', () => {
-    fc.assert(
+  it('a lookup gives each key one range, which is the true one if the key is usable', async () => {
+    await fc.assert(
       fc.property(granted, fc.uniqueArray(name), name, (texts, splits, key) => {
         const all = routesAt(splits)
         const found = rangesOf(lookUp(guardOf(texts), all, k(key)), k(key))
@@ -86,8 +86,8 @@ describe('with any permissions and boundaries', () => {
     )
   })
 
-  it('no lookup tells where exactly a hidden boundary is', () => {
-    fc.assert(
+  it('no lookup tells where exactly a hidden boundary is', async () => {
+    await fc.assert(
       fc.property(granted, fc.uniqueArray(name), name, (texts, splits, key) => {
         const shifted = (suffix: string) => routesAt(splits.map((at) => (isUsable(texts, at) ? at : at + suffix)))
         const answer = (suffix: string) => lookUp(guardOf(texts), shifted(suffix), k(`${key}2`))

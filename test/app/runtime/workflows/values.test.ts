@@ -49,7 +49,6 @@ const PATHS: Record<string, (scenario: Scenario) => Promise<unknown>> = {
       .bucket(['b'])
       .put('a', VALUE)
       .then(() => db.bucket(['b']).get('a')),
-  "an entity's arguments, state and reply": (scenario) => throughEntity(scenario, [VALUE]),
   async 'a signal, all kinds of steps and a result'({ app }) {
     const run = await app.start(relay, null)
     await run.signal('value', VALUE)
@@ -65,6 +64,12 @@ const PATHS: Record<string, (scenario: Scenario) => Promise<unknown>> = {
 expensive(it).each(Object.entries(PATHS))('a value passes unchanged through %s', (_, send) =>
   withHost([Box, echo, child, relay], async (scenario) => expect(await send(scenario)).toStrictEqual(VALUE)),
 )
+
+it("a value without NaN, which a state refuses, passes unchanged through an entity's arguments, state and reply", () =>
+  withHost([Box], async (scenario) => {
+    const value = { ...VALUE, others: VALUE.others.filter((each) => !Number.isNaN(each)) }
+    expect(await throughEntity(scenario, [value])).toStrictEqual(value)
+  }))
 
 it('a value passes unchanged through the JSON of the server and the socket client', () => {
   expect(valueFromJson(toJson(fromJson(valueToJson(VALUE))))).toStrictEqual(VALUE)
