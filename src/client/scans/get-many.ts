@@ -1,4 +1,5 @@
 import { parseDuration } from '../../common/base/duration.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import { type Key, NO_VERSION, type Version } from '../../common/base/ids.js'
 import { maxVersion, versionMs } from '../../common/base/version.js'
 import { bytesOfRows, isOverdue, type Row } from '../../common/protocol/rows.js'
@@ -36,11 +37,20 @@ export async function getAtOneMoment(
 
   const outdated = new Set(behind.flatMap((reply) => reply.keys))
   const indexes = [...keys.keys()].filter((index) => outdated.has(keys[index]!))
-  const elapsedMs = core.clock.monotonicMs() - startMs
-  const timeout = call.timeout === undefined ? undefined : Math.max(1, parseDuration(call.timeout) - elapsedMs)
-  const hold = holdGrowth(call.hold, bytesOfRows(indexes.map((index) => rows[index]!)))
+  const toReplace = (replaced: readonly (Row | null)[]): GetOptions => {
+    const elapsedMs = core.clock.monotonicMs() - startMs
+    const timeout = call.timeout === undefined ? undefined : Math.max(1, parseDuration(call.timeout) - elapsedMs)
+    return { ...call, timeout, hold: holdGrowth(call.hold, bytesOfRows(replaced)) }
+  }
   const repeated = indexes.map((index) => keys[index]!)
-  const newer = await core.get(repeated, { ...advancing(call), timeout, hold, at })
+  let newer: readonly (Row | null)[]
+  try {
+    newer = await core.get(repeated, { ...advancing(toReplace(indexes.map((index) => rows[index]!))), at })
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== 'COMPACTED') throw error
+    // The last change may be older than the retention, and the first round has not pinned it.
+    return getAtOneMoment(core, keys, toReplace(rows))
+  }
   const result = [...rows]
   for (const [position, row] of newer.entries())
     result[indexes[position]!] = row !== null && isOverdue(row, versionMs(at)) ? null : row

@@ -5,6 +5,7 @@ import { covers } from '../../common/base/span.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import type { Page, PageRequest } from './pages.js'
 import { concurrencyOf, type RangeSource } from './ranges.js'
+import { visibleSpans } from './spans.js'
 
 /** Reading ahead wastes a round trip if the next range has rows, so a single empty range does not start it. */
 const EMPTY_RANGES_MIN = 2
@@ -55,11 +56,14 @@ export class ReadAhead<P extends Page = Page> {
   }
 }
 
-/** Creates the `ReadAhead` of a scan outside a transaction. */
-export function readAheadOf(source: RangeSource, call: CoreCallOptions): ReadAhead {
+/**
+ * Creates the `ReadAhead` of a scan outside a transaction. It stops at the keys that the scan skips (`hidden`), because
+ * their ranges may not have reached its version, and do not keep it.
+ */
+export function readAheadOf(source: RangeSource, call: CoreCallOptions, hidden?: Span): ReadAhead {
   return new ReadAhead({
     read: (request) => source.scanPage(request, call),
-    readEmptyRanges: (request) => findEmptyRanges(source, request, call),
+    readEmptyRanges: (request) => findEmptyRanges(source, { ...request, hidden }, call),
   })
 }
 
@@ -74,11 +78,12 @@ export function isEmptyRange({ count, resume, range }: Page): boolean {
  */
 export async function findEmptyRanges(
   source: RangeSource,
-  request: PageRequest,
+  { hidden, ...request }: PageRequest & { readonly hidden?: Span | undefined },
   call: CoreCallOptions,
 ): Promise<PageAhead[]> {
   const { start, end, reverse } = request
-  const ranges = await source.rangesOf({ start, end }, call)
+  const visible = visibleSpans({ start, end, hidden }).at(reverse ? -1 : 0)
+  const ranges = visible === undefined ? [] : await source.rangesOf(visible, call)
   const unprobed = reverse
     ? ranges.map((range) => ({ start, end: range.end })).reverse()
     : ranges.map((range) => ({ start: range.start, end }))

@@ -74,7 +74,7 @@ export class SpanScanner extends WheelTimer {
     this.#deps = deps
     this.#request = request
     this.#call = call
-    this.#readAhead = readAheadOf(deps, call)
+    this.#readAhead = readAheadOf(deps, call, request.hidden)
     this.#unread = this.#skipHiddenStart(request)
     this.#activeAtMs = deps.clock.monotonicMs()
   }

@@ -113,6 +113,27 @@ it(
 )
 
 it(
+  'a getMany starts again if the history that its second round needs is gone',
+  onThreeRanges(
+    async ({ db, other, sleep }) => {
+      await db.put('a', 1)
+      await sleep(100)
+      await db.put('q', 1)
+      const core = HoldfastClient.coreOf(db)!
+      const get = core.get.bind(core)
+      vi.spyOn(core, 'get').mockImplementationOnce(async (keys, call) => {
+        const rows = await get(keys, call)
+        await other.put('a', 2)
+        await sleep(4_000)
+        return rows
+      })
+      expect(await db.getMany(['a', 'q'])).toEqual([2, 1])
+    },
+    { limits: { historyRetentionMs: 2_000, readPinMs: 600 } },
+  ),
+)
+
+it(
   'a scan sees none of its own writes, even if its client has not seen the split',
   onThreeRanges(async ({ db, other }) => {
     await putAll(db, { a: 1, c: 1 })
@@ -167,6 +188,23 @@ it.each([false, true])('a scan skips the rows of apps, which have ranges of thei
     }
     expect(await db.count()).toBe(keys.length)
   })(),
+)
+
+it.each([false, true])(
+  'a scan does not read ahead into the ranges of apps, which may be behind (reverse: %s)',
+  (reverse) =>
+    onThreeRanges(async ({ db, sleep }) => {
+      const keys = ['a', [['$f'], 1]]
+      for (const key of ['t', 'x']) await db.cluster.split(key)
+      for (const name of ['$b', '$c', '$d', '$e', '$f']) await db.cluster.split([[name], 1])
+      for (const name of ['a', 'b', 'c']) await db.cluster.split([['$app', name], 1])
+      for (const limit of [2, 100, Number.POSITIVE_INFINITY]) {
+        await sleep(100)
+        for (const key of keys) await db.put(key, 1)
+        const found = await Array.fromAsync(db.scan({ reverse, limit }))
+        expect(found).toHaveLength(keys.length)
+      }
+    })(),
 )
 
 describe('a scan whose loop changes what lies ahead', () => {
