@@ -11,6 +11,7 @@ import { credentialsFrom, dialerOptionsFor, withTlsHint } from './credentials.js
 import { isCodec, unknownCodec } from './data/values.js'
 import { AuthConnection } from './grpc/auth-connection.js'
 import { GrpcConnector } from './grpc/connector.js'
+import { OwnPermissions } from './grpc/own-permissions.js'
 import { HoldfastClient } from './holdfast.js'
 import { sdkObservers } from './observers.js'
 import { checkOptions } from './options.js'
@@ -63,7 +64,7 @@ export async function connect(
   const credentials = credentialsFrom(options)
   const dialerOptions = await dialerOptionsFor(credentials)
   const dialer = new Dialer(dialerOptions)
-  const core = new ClientCore({
+  const core: ClientCore = new ClientCore({
     connector: new GrpcConnector({ dialer }),
     endpoints,
     limits,
@@ -73,6 +74,7 @@ export async function connect(
     defaultTimeoutMs: parseDuration(timeout),
     newSessionId,
     checkCall: sdkObservers.checkCall,
+    mayRead: credentials.certs === undefined ? undefined : (span, call) => permissions.mayRead(span, call),
   })
   try {
     await core.ready({ timeout, signal })
@@ -82,6 +84,7 @@ export async function connect(
   }
   const addresses = () => core.addresses
   const auth = new AuthConnection(dialer, core)
+  const permissions = new OwnPermissions(auth, core.defaultTimeoutMs)
   const db = new HoldfastClient(core, codec, auth)
   connections.set(db.auth, { copyVersion: COPY_VERSION, credentials, dialerOptions, core, auth, addresses })
   return db

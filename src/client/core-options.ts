@@ -1,9 +1,10 @@
+import type { Span } from '../common/base/descriptor.js'
 import type { HoldfastError } from '../common/base/errors.js'
 import type { SessionId } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
 import type { Clock, Logger, Random } from '../common/base/ports.js'
 import type { Connector } from '../common/grpc/connector-port.js'
-import type { CallBody } from './calls/call.js'
+import type { CallBody, CoreCallOptions } from './calls/call.js'
 
 /** The settings and injected dependencies of `ClientCore`. `connect` passes real ones, and the simulator its own. */
 export interface ClientCoreOptions {
@@ -23,6 +24,8 @@ export interface ClientCoreOptions {
   readonly defaultTimeoutMs: number
   /** Sees each call before it starts, and returns the error with which to refuse it, or null. */
   readonly checkCall?: ((body: CallBody) => HoldfastError | null) | undefined
+  /** Tells whether the client's user may read a span. By default there are no users. */
+  readonly mayRead?: ((span: Span, call: CoreCallOptions) => Promise<boolean>) | undefined
   /** Creates the unique id under which ranges deduplicate this client's retried writes. */
   newSessionId(): SessionId
 }

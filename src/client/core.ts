@@ -77,6 +77,7 @@ export class ClientCore {
    */
   #routesById = new Map<RangeId, Route>()
   readonly defaultTimeoutMs: number
+  readonly mayRead: NonNullable<ClientCoreOptions['mayRead']>
 
   constructor(options: ClientCoreOptions) {
     this.#dispatcher = new Dispatcher(options)
@@ -85,6 +86,7 @@ export class ClientCore {
     this.random = options.random
     this.retryQueue = new ContentionQueue(options.clock)
     this.defaultTimeoutMs = options.defaultTimeoutMs
+    this.mayRead = options.mayRead ?? (async () => true)
     const watchDeps = {
       limits: options.limits,
       clock: options.clock,

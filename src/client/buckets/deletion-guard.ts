@@ -91,7 +91,8 @@ function affectedHeads(span: Span, readings: readonly Reading[]): Span[] {
 }
 
 async function hasValue(core: ClientCore, heads: Span, call: CoreCallOptions): Promise<boolean> {
-  const pages = readAheadOf(core, call)
+  if (!(await core.mayRead(heads, call))) return false
+  const pages = readAheadOf(core, { ...call, isOptional: true })
   for (let start: Key | null = heads.start; start !== null;) {
     const { rows, resume } = await pages.read({ start, end: heads.end, reverse: false, keysOnly: false, limit: 1 })
     if (rows.length > 0) return parseHead(rows[0]!) !== null

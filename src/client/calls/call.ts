@@ -29,6 +29,8 @@ export interface CoreCallOptions {
   readonly orderedAfter?: number | undefined
   /** Sends the call ahead of all that wait in this client, for admission or for the call order. */
   readonly isUrgent?: boolean
+  /** Hides the call from `checkCall`, because the SDK can do without it, and so needs no permission for it. */
+  readonly isOptional?: boolean
   /** Marks a read of a transaction. */
   readonly transaction?: TransactionRead
   /** Called for each reply to a read of a transaction, with the keys that it answers, or the start of its page. */

@@ -155,7 +155,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   }
 
   start(body: CallBody, options: CoreCallOptions, completion: Completion): void {
-    const refusal = this.#checkCall?.(body) ?? null
+    const refusal = options.isOptional ? null : (this.#checkCall?.(body) ?? null)
     if (refusal === null) this.#calls.start(body, options, completion)
     else completion.reject(refusal)
   }
