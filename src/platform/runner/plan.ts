@@ -20,6 +20,8 @@ export interface RunnerView {
   readonly isDraining: boolean
   /** It has missed a heartbeat. */
   readonly isLate: boolean
+  /** Its version of Holdfast keeps hosts of this one from starting. See `joinFormat`. */
+  readonly isTooOld?: boolean
   readonly joinedAt: number
   /** When this scaler last saw it partitioned from the app's hosts. Absent or 0 if it never has. */
   readonly partitionedAt?: number

@@ -93,6 +93,8 @@ function observeBake(observation: Observation, release: number): Plan {
   const uptimeMs = plan.bake.uptimeMs + uptimeOfStoppedHosts(observation, release)
   const runningMs = Math.max(0, ...readyHosts(plan).map((host) => reportOn(host, runners)?.load?.uptimeMs ?? 0))
   if (uptimeMs + runningMs >= BAKE.uptimeMs || nowMs >= plan.bake.untilMs) return { ...plan, bake: null }
+  // The failures of hosts then say nothing about their release.
+  if (runners.values().some(({ isTooOld }) => isTooOld)) return { ...plan, bake: null }
   const crashes = plan.bake.crashes + Number(hasServingHostCrashed(observation))
   const counted = { ...plan, bake: { ...plan.bake, crashes, uptimeMs } }
   const hasFailed = crashes >= CRASHES_MAX || cannotStart(observation, release)

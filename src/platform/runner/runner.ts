@@ -1,6 +1,7 @@
 import { coalesced, every, expectName, isName, messageOf, type RowKey, Waker } from '../../app/for-runners.js'
 import { onAbort } from '../../common/base/abort.js'
 import { deployKeys, parseStateKey } from '../../common/base/app-keys.js'
+import { isNewerLibrary, OLDEST_HOSTED } from '../../common/base/library.js'
 import { cannotReach } from '../deploy/reachability.js'
 import { isRunning, type Plan, reservedMb } from '../deploy/rows.js'
 import { AppState } from './app-state.js'
@@ -168,7 +169,8 @@ class RunnerImpl implements Runner, ScalerServices {
       const freeMb = memoryMb - reservedMb(processes) - unreportedMb
       const own = processes.filter((each) => each.app === app)
       const isLate = this.membership.isLate(app, name)
-      return [name, { freeMb, idleCores, isDraining, isLate, joinedAt, unreachable, processes: own }] as const
+      const isTooOld = isNewerLibrary(OLDEST_HOSTED.libraryVersion, runner.libraryVersion)
+      return [name, { freeMb, idleCores, isDraining, isLate, isTooOld, joinedAt, unreachable, processes: own }] as const
     })
     return new Map(views)
   }

@@ -75,6 +75,20 @@ it('hosts that start together all serve an app of format 8', () =>
     expect(await formatsOf(platform)).toEqual({ registry: 9, home: 9 })
   }))
 
+it('a release is not rolled back because a runner of 0.7.0 has kept its hosts from starting', () =>
+  withSleepingApp(async (platform) => {
+    await platform.deploy({ settings: SETTINGS, load: () => [List] })
+    await platform.untilAsleep(200_000)
+    await setFormat(platform, 8)
+    const kill = await STARTS.runner(platform, '0.7.0')
+    const add = async () => errorOf((await platform.addCaller()).entity(List, 'a').add(1))
+    expect(await add()).not.toBe('no error')
+    await platform.sleep(120_000)
+    kill()
+    await platform.until('it serves', async () => (await add()) === 'no error', 600_000)
+    expect((await platform.status()).release).toBe(2)
+  }))
+
 describe.each(['runner', 'host'] as const)('in an app of format 8, a %s', (kind) => {
   it('of 0.7.0 keeps a host from starting, until it has been killed', () =>
     withSleepingApp(async (platform) => {
