@@ -83,6 +83,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
       'src/client/data/byte-order-marks.ts',
       'src/client/data/keys.ts',
       'src/client/scans/at-version.ts',
+      'src/client/scans/lost-version.ts',
       'src/client/scans/cursor.ts',
       'src/client/transactions/callback-scope.ts',
       'src/common/protocol/release.ts',

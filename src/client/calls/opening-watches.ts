@@ -17,7 +17,8 @@ export type ReleaseSpan = (part: Span) => void
  * Makes a client's reads and writes wait until the watches that were called before them have their position. Otherwise a
  * watch could begin after such a write, or after a change that such a read has not seen.
  *
- * A call waits only for the ranges of its own keys. It is admitted meanwhile, so the requests of the watch must be urgent.
+ * A call goes on once the ranges of its own keys have answered, although those may be asked only after others. It is
+ * admitted meanwhile, so the requests of the watch must be urgent.
  */
 export class OpeningWatches {
   readonly #watches = new SpanIndex<OpeningWatch>()

@@ -5,7 +5,6 @@
  * not the routes, which may be stale. Otherwise the read starts again at a version that all its ranges have reached.
  */
 import type { Span } from '../../common/base/descriptor.js'
-import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { covers, intersection, isValid } from '../../common/base/span.js'
 import { versionMs } from '../../common/base/version.js'
@@ -13,6 +12,7 @@ import { withoutWaiters } from '../../common/base/waiter-keys.js'
 import { bytesOfRows } from '../../common/protocol/rows.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { countRemaining, countRows } from './count.js'
+import { explainLostVersion } from './lost-version.js'
 import { advanceToHighest, probeRanges } from './ranges.js'
 import { type FetchRows, type RowScan, scanRows } from './scan.js'
 import type { ScannedPage, SpanScanner, SpanScanRequest } from './span-scanner.js'
@@ -141,12 +141,4 @@ async function withCommonVersion(core: ClientCore, scan: RowScan, call: CoreCall
   const ranges = await probeRanges(core, { spans: visibleSpans(scan), at: null }, call)
   const at = await advanceToHighest(core, ranges, call)
   return { ...scan, at, expiredByMs: versionMs(at) }
-}
-
-/** Adds the likely cause and the remedy to the `COMPACTED` error of a scan. */
-export function explainLostVersion(error: unknown): unknown {
-  if (!(error instanceof HoldfastError) || error.code !== 'COMPACTED') return error
-  const problem = 'the scan has lost the version that it reads, because it ran or paused too long, or a disk is full'
-  const advice = 'start it again, or use scanPage, whose cursor never expires'
-  return new HoldfastError('COMPACTED', `${problem}; ${advice} (${error.message})`, { cause: error })
 }

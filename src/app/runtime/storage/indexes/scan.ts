@@ -3,7 +3,7 @@
  * caller keeps that version, and sends it back.
  */
 import { latestVersionOf, pinVersion } from '../../../../client/scans/at-version.js'
-import { explainLostVersion } from '../../../../client/scans/one-moment.js'
+import { explainLostVersion } from '../../../../client/scans/lost-version.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { isCount } from '../../../../common/base/checks.js'
