@@ -21,7 +21,7 @@ if (command === 'exec') process.exit(0)
 if (isGlobal && gitUrls !== undefined) {
   const url = gitUrls.split('\n').at(-1)
   console.error('error: npm cannot install a package globally from a git URL if it needs a build. Pack it first:')
-  console.error(`  npm install --global "./$(npm pack --silent --allow-git=root '${url}')"`)
+  console.error(`  npm install --global "./$(npm pack --silent --allow-git=all '${url}')"`)
   process.exit(1)
 }
 

@@ -12,7 +12,7 @@ import type { Condition } from '../../common/protocol/conditions.js'
 import type { Row } from '../../common/protocol/rows.js'
 import { lowestBound, type Priority } from '../../common/protocol/transactions.js'
 import { SCANNED_ROWS_MAX } from '../../common/protocol/write.js'
-import type { ValueWrite } from '../../common/protocol/writes.js'
+import type { Put, ValueWrite } from '../../common/protocol/writes.js'
 import { expectNoBucketValues } from '../buckets/deletion-guard.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { decodeConditionError } from '../data/conditions.js'
@@ -71,6 +71,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
   readonly #asyncWrites: ObservedPromise<unknown>[] = []
   /** The spans of the `deleteRange` calls that are still listing their keys. */
   readonly #deleting = new Set<Span>()
+  /** For each `expire` that is still reading its key, a promise that resolves once it has ended. */
+  readonly #expiring = new Map<Promise<void>, Key>()
   #pendingCalls = 0
   #hasEnded = false
   #hasWritten = false
@@ -104,16 +106,33 @@ export class TransactionAttempt extends RowReader implements Transaction {
     return this.#trackWrite(async () => {
       expectNoExtraArguments('tx.expire', extra, 'pass a condition to tx.check')
       const { key: stored, ttlMs, expiresAt } = expireWrite(key, ttl)
-      const earlier = this.#writes.get(stored)
-      const [row] = await this.getRows([stored], false)
-      if (this.#writes.get(stored) !== earlier) {
-        const message = `${formatKey(stored)} was written while its TTL was being changed; await expire first`
-        throw new HoldfastError('INVALID_ARGUMENT', message)
+      const ended = Promise.withResolvers<void>()
+      this.#expiring.set(ended.promise, stored)
+      try {
+        return await this.#rewriteWithTtl(stored, { ttlMs, expiresAt })
+      } finally {
+        this.#expiring.delete(ended.promise)
+        ended.resolve()
       }
-      if (!row) return false
-      this.#buffer([{ kind: 'put', key: stored, codec: row.codec, value: row.value, ttlMs, expiresAt }])
-      return true
     })
+  }
+
+  async #rewriteWithTtl(key: Key, expiry: Pick<Put, 'ttlMs' | 'expiresAt'>): Promise<boolean> {
+    const earlier = this.#writes.get(key)
+    const [row] = await this.getRows([key], false)
+    if (this.#writes.get(key) !== earlier) {
+      const message = `${formatKey(key)} was written while its TTL was being changed; await expire first`
+      throw new HoldfastError('INVALID_ARGUMENT', message)
+    }
+    if (!row) return false
+    this.#buffer([{ kind: 'put', key, codec: row.codec, value: row.value, ...expiry }])
+    return true
+  }
+
+  /** A read must show the deadline of an earlier `expire`, even if the callback has not awaited that. */
+  #afterExpires(isRead: (key: Key) => boolean): Promise<unknown> {
+    const running = [...this.#expiring].filter(([, key]) => isRead(key))
+    return this.#track(() => Promise.all(running.map(([ended]) => ended)))
   }
 
   deleteRange(span: SpanOptions, ...extra: unknown[]): Promise<number> {
@@ -201,6 +220,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
 
   protected override async getRows(keys: readonly Key[], showsDeadlines: boolean): Promise<readonly (Row | null)[]> {
     if (this.#deleting.size > 0) for (const key of keys) this.#checkNotDeleting(keySpan(key))
+    if (showsDeadlines && this.#expiring.size > 0) await this.#afterExpires((key) => keys.includes(key))
     const own = keys.map((key) => this.#writes.get(key))
     const needed = keys.filter((_, index) => own[index] === undefined || own[index].kind === 'increment')
     const stored = await this.#track(() => this.reads.get(needed))
@@ -223,6 +243,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
 
   async *#scanRows(scan: RowScan, showsDeadlines: boolean): AsyncIterable<readonly Row[]> {
     this.#checkNotDeleting(scan)
+    if (showsDeadlines && this.#expiring.size > 0) await this.#afterExpires((key) => contains(scan, key))
     // Later writes are not shown, so that a loop that inserts keys ahead of itself still ends.
     const written = this.#writes.all.filter(({ key }) => contains(scan, key))
     const own = showsDeadlines && written.some(expires) ? await this.#withDeadlines(written) : written

@@ -31,6 +31,7 @@ describe('a transaction reads the deadline that it commits', () => {
     ['a put with the last Date', (tx, key) => tx.put(key, 1, { ttl: new Date(8.64e15) })],
     ['expire with a duration', (tx, key) => tx.expire(key, ttl)],
     ['expire with a Date', (tx, key, date) => tx.expire(key, date)],
+    ['an expire that is not awaited', (tx, key) => void tx.expire(key, ttl)],
     ['an increment that creates the key', (tx, key) => tx.increment(`${key}/new`, 1, { ttl })],
     ['an increment after a delete', (tx, key) => [tx.delete(key), tx.increment(key, 1, { ttl })]],
     ['an increment after a put', (tx, key) => [tx.put(key, 1, { ttl }), tx.increment(key)]],
