@@ -34,6 +34,9 @@ export type StorageId = Brand<number, 'StorageId'>
 /**
  * A stored key: four bytes of keyspace id (big endian), then the key's bytes, as a binary string (one character
  * per byte, each at most U+00FF). `<` on these strings is byte order, and they serve as Map keys as they are.
+ *
+ * A `Uint8Array` allows neither, and a view of a network frame would keep the whole frame in memory. So keys are
+ * converted at the boundaries: the SDK's API, the network and the disk.
  */
 export type Key = Brand<string, 'Key'>
 

@@ -10,11 +10,13 @@ const GROWTH_FACTOR_MAX = 3
 const V8_MAJOR_MAX = 14
 
 /**
- * Lets a small heap grow further between full garbage collections, unless `node` was started with such a flag
- * (decision 0103). This affects the whole process, so call it only in processes that Holdfast owns.
+ * Lets a small heap grow further between full garbage collections, unless `node` was started with such a flag. This
+ * affects the whole process, so call it only in processes that Holdfast owns.
  *
  * V8 lets the heap grow by only a tenth if little JavaScript data survives, but counts buffers against that allowance.
  * A node has a small heap and moves many buffers, so it would run a full collection for every few large values.
+ *
+ * The flag is not a stable interface, so each major version of Node.js keeps its default until we have measured it.
  */
 export function keepHeapHeadroom(): void {
   const isChosen = process.execArgv.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))

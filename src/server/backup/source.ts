@@ -97,7 +97,7 @@ export function verifyHistory({ core, call }: BackupSource, ranges: readonly Spa
 /**
  * Runs `action` while protecting the history of all ranges, from version `from` on, against MVCC garbage collection. A
  * read pins its version for a short time, so every range is read periodically. The reads begin only when half of the
- * normal retention has passed (decision 0039).
+ * normal retention has passed (decision 0056).
  */
 export async function withPinnedHistory<T>(
   source: BackupSource,

@@ -21,6 +21,9 @@ const OPEN_FILES = '/dev/fd'
  *
  * Throws FAILED_PRECONDITION if a running process holds the lock, and PERMISSION_DENIED if the operating system
  * denies access.
+ *
+ * Only another process may copy a directory that is in use, because closing any descriptor of the file ends the lock.
+ * The lock may not hold between machines on a network file system.
  */
 export async function takeLock(directory: string): Promise<() => Promise<void>> {
   const name = join(directory, NAME)

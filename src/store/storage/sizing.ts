@@ -1,6 +1,11 @@
 import type { NodeId } from '../../common/base/ids.js'
 
-// Derives the sizes of all caches and of LevelDB's files from one setting, the node's cache size (decision 0054).
+// Derives the sizes of all caches and of LevelDB's files from one setting, the node's cache size (decision 0003).
+//
+// The sizes of LevelDB's levels are fixed, so only a larger memtable reduces write amplification. LevelDB maps only
+// 1,000 tables into memory, but larger tables make compactions longer. Blocks stay at 4 KiB: with 16 KiB, JSON values
+// compact no faster, and their seeks are slower. Compaction keeps its priority, because a lower one would stall writes
+// on a busy machine.
 
 const MiB = 1024 * 1024
 const GiB = 1024 * MiB

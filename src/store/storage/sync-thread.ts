@@ -51,7 +51,9 @@ interface Thread extends SyncChannel {
 
 /**
  * Runs WAL writes and syncs one at a time on a dedicated thread, so that commits never queue behind LevelDB, DNS or
- * zlib in libuv's pool (docs/internals/decisions/0002-wal-sync-thread.md). The thread starts with the first write.
+ * zlib in libuv's pool (docs/internals/decisions/0001-disk-layout.md). The thread starts with the first write.
+ *
+ * The threads signal each other through `Atomics`, which is cheaper than posting messages.
  */
 export class SyncThread {
   #thread: Thread | null = null

@@ -53,6 +53,9 @@ interface Slice {
  *
  * A manual compaction cannot cause google/leveldb#320: it holds no LevelDB snapshot, and the lookups and deletes of this
  * class go through the `ReadBarrier`.
+ *
+ * A round can be minutes away, and ignores small runs of deleted rows. But iterators have no upper bound, so a get of
+ * an absent key steps over the whole run behind it. A slow get therefore causes a compaction of that run too.
  */
 export class Compactor {
   readonly #deps: CompactorDeps

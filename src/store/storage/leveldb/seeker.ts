@@ -7,7 +7,7 @@ import type { DbRow, KeyBounds, SlowMiss } from '../types.js'
 type Level = ClassicLevel<Uint8Array, Uint8Array>
 type SeekCallback = (error: Error | null, found: readonly (DbRow | null)[]) => void
 
-/** The private functions of classic-level behind its iterators (decision 0054). Databases and iterators are opaque. */
+/** The private functions of classic-level behind its iterators (decision 0003). Databases and iterators are opaque. */
 interface Binding {
   iterator_init(database: unknown, flags: Uint8Array, options: object, snapshot: undefined): unknown
   iterator_nextv(iterator: unknown, rows: number): Promise<[key: Uint8Array, value: Uint8Array][]>
@@ -35,6 +35,10 @@ interface Request {
  * Each row needs its own iterator and its own job in the thread pool, and those cost several times as much as the seek
  * itself. So this calls the native binding without the library's wrappers. It also submits jobs together and handles
  * their results together, so that the pool's threads are not woken for each row. No request waits for a slower one.
+ *
+ * One iterator for many seeks would be cheaper, but the binding repositions it synchronously, so a disk read would
+ * block the event loop. On a worker thread, it saves no CPU time. Only a batched seek in the binding would help. The
+ * functions that this class calls are private, so classic-level is pinned, and an upgrade must pass seeker.test.ts.
  */
 export class Seeker {
   readonly #level: Level

@@ -27,12 +27,15 @@ export interface TrackedScan {
 }
 
 /**
- * Caches spans that have many tombstones and no live row, so that scans can jump over them (decision 0100). Without it,
- * a queue that is always read from its first key would step over every removed item on each read, until garbage
- * collection deletes them. A put splits a span at its key; deletes leave it empty.
+ * Caches spans that have many tombstones and no live row, so that scans can jump over them. Without it, a queue that is
+ * always read from its first key would step over every removed item on each read, until garbage collection deletes
+ * them. A put splits a span at its key; deletes leave it empty.
  *
  * Adjacent spans are kept apart while there is room. Their union would be empty only since the later version, and a
  * scan at a slightly older one could then skip nothing.
+ *
+ * The cache changes no result, so it is not replicated, and a replica can use it to validate the scans of a
+ * transaction. A restart or a snapshot empties it, and the next scan then crosses the deleted keys once.
  */
 export class EmptySpans {
   /** The spans of each storage id, in key order and without overlap. */

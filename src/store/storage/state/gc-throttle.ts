@@ -22,7 +22,7 @@ const PAUSE_MS_MIN = 20
 
 /**
  * Throttles MVCC garbage collection while the node is serving writes. The GC thresholds of all ranges advance together,
- * and collecting them at full speed would starve client requests of event loop time (decision 0039).
+ * and collecting them at full speed would starve client requests of event loop time (decision 0056).
  *
  * GC pauses between reads to stay within a budget that grows with the write rate. At 1,000 writes per second, it may
  * read 4,000 + 8 * 1,000 rows per second. `backoff` can lengthen the pauses in favour of foreground work.

@@ -12,6 +12,11 @@ import type { EntryKind } from '../../raft/types.js'
  * Segments are zero-filled in advance, so recovery takes a sector of zeros inside a batch for a torn write, and any
  * other damage for corruption. Padding is therefore non-zero. Sectors whose real content is zeros are called "sparse",
  * and the back TOC lists them as exceptions.
+ *
+ * The front TOC begins at a block boundary, and each record repeats its row before its body. The back TOC is followed
+ * by the runs of sparse sectors, each a first sector and a count, and by padding. A batch is written only after the
+ * previous one is synced, and one that is too large for an ordinary segment gets a larger one. `writeHeader` has the
+ * order of the fields.
  */
 export const BLOCK_BYTES = 4096
 export const SECTOR_BYTES = 512

@@ -40,6 +40,11 @@ export interface WalRecovery {
  * - A range whose last checkpoint is corrupt is reported with `hasLostData`.
  * - If both tables of contents of a batch are corrupt, its content is unknown, and WalDataLossError is thrown.
  * - Unreadable blocks count as corrupt.
+ *
+ * A batch that anything follows was synced, so it is never torn. An unreadable block right after the last batch could
+ * be the start of an acknowledged one. It is harmless only if all blocks that could hold that batch's back table of
+ * contents are readable and zero. If no block of a segment is readable, the disk has failed, and the files are left
+ * alone.
  */
 export async function recoverWal(options: WalOptions): Promise<WalRecovery> {
   const { files, limits } = options

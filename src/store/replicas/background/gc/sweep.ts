@@ -51,7 +51,7 @@ type SweepCallback = (result: {
 /**
  * Garbage collects a range's MVCC records up to a threshold. A record becomes garbage only when its key is written
  * again, so it is enough to visit the keys that the change log lists between the previous threshold and this one. The
- * change log only says where to look. What is deleted depends on the records alone (decision 0039).
+ * change log only says where to look. What is deleted depends on the records alone (decision 0056).
  */
 export function sweep(deps: SweepDeps, request: SweepRequest, done: SweepCallback): void {
   if (request.last === null) return runPasses(deps, { ...request, keys: null }, done)
