@@ -1,6 +1,6 @@
 /**
  * Shortens the keys at which ranges are split. A boundary outlives the row that it was taken from, and is shown to
- * operators and sent to clients, so it must not be a copy of a key such as an e-mail address (decision 0032).
+ * operators and sent to clients, so it must not be a copy of a key such as an e-mail address (decision 0013).
  */
 import { isBytes } from './bytes.js'
 import { HoldfastError } from './errors.js'

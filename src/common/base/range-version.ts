@@ -12,7 +12,7 @@ import { HoldfastError } from './errors.js'
  * version.
  *
  * - 1: the initial version.
- * - 2: ranges record their last write, and can merge (decision 0098). The write `expire` is new too, and a prepare
+ * - 2: ranges record their last write, and can merge (decision 0013). The write `expire` is new too, and a prepare
  *   reports the deadlines of what it has read (decision 0070).
  */
 export const RANGE_VERSION = 2

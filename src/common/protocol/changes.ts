@@ -7,7 +7,7 @@ import type { Operation } from './operation.js'
 
 /**
  * Identifies a range's history: the digest of all its writes up to `version`. A version alone cannot, because a cluster
- * that is restarted from old copies of its disks passes through the same versions with other writes (decision 0057).
+ * that is restarted from old copies of its disks passes through the same versions with other writes (decision 0029).
  */
 export interface HistoryDigest {
   readonly version: Version

@@ -47,6 +47,11 @@ const ATTEMPTS_MAX = 60
  * ballot. Any later ballot among the same nodes reaches at least one member of that majority and finds the config.
  * Hence the nodes never form two clusters, and any surviving node can complete the bootstrap.
  *
+ * Scripts often run `init` in every container, and any of their configs may win. A designated coordinator would be
+ * simpler, but nodes with different --join lists could designate different ones, and after its failure nobody would
+ * know whether it had decided. One case remains: a restarted node forgets which proposers contacted it, so with
+ * different lists, two clusters can both name it. It joins one, and the other reports it missing.
+ *
  * @throws HoldfastError UNAVAILABLE if members are unreachable and no cluster was created; OUTCOME_UNKNOWN if the
  * cluster may still be created; WRONG_CLUSTER if a member belongs to a cluster whose bootstrap config does not list
  * this node.

@@ -13,7 +13,7 @@ import type {
   SplitCommand,
 } from './types.js'
 
-// The state machine's part of merging two neighbouring ranges that are both empty (decision 0098).
+// The state machine's part of merging two neighbouring ranges that are both empty (decision 0013).
 //
 // 1. `seal` stops the writes of the left range.
 // 2. `retire` in the right range is the only decision, and is final either way. The right range serves nothing from
@@ -22,6 +22,10 @@ import type {
 //    range may have retired, and its keys would then have no owner.
 //
 // No records move, so the two ranges need not be on the same nodes.
+//
+// Applying these commands must not depend on the GC threshold, which a repair can raise on one replica alone. A replica
+// that applies `absorb` continues on a new storage id, because the old one may hold outdated rows of the right range. A
+// recovery from a lost majority first unseals the left neighbour of the keys that it replaces.
 
 /** A cursor whose digest has dropped out of the list gets COMPACTED. */
 const DIGESTS_MAX = 1_000

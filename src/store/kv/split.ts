@@ -61,7 +61,12 @@ export function splitDescriptor(command: SplitCommand, descriptor: Descriptor): 
   }
 }
 
-/** One replica per node, in their order; a node with a voter and a learner counts as voter. */
+/**
+ * One replica per node, in their order; a node with a voter and a learner counts as voter.
+ *
+ * During a replacement, a node has two ids in the parent. It runs only one replica of a range, so a message for a
+ * second id in the child would make it discard the first.
+ */
 function onePerNode(replicas: readonly ReplicaDescriptor[]): readonly ReplicaDescriptor[] {
   const isFirst = (index: number): boolean => replicas.findIndex(({ node }) => node === replicas[index]!.node) === index
   const isVoter = (id: NodeId): boolean => replicas.some(({ node, role }) => node === id && role !== 'learner')

@@ -10,12 +10,15 @@ export type SilenceReport = readonly [host: string, ticks: number]
 
 /**
  * Chooses which connections to hosts (links) to ping on each tick of the ping timer, so that an app with many hosts
- * need not ping every pair every time (decision 0166).
+ * need not ping every pair every time (decision 0033).
  *
  * The hosts form a ring by name. Each is the *monitor* of the next two that are up: it pings them on every tick, and
  * reports their silence to all connected processes. Other idle links *rest*, which means that they are pinged only
  * rarely. After a report, all links are pinged, because the hosts that the silent one monitors may have failed with it,
  * and nobody would report those.
+ *
+ * A host that fails together with both its monitors is thus noticed up to 400 ms later. If only a resting link is
+ * broken, its first request waits a second for the failure.
  */
 export class Pinger {
   readonly #links: ReadonlyMap<string, HostLink>

@@ -37,7 +37,7 @@ interface Candidate {
 }
 
 /**
- * Finds a key that splits a range's load evenly, like CockroachDB's load-based splitter (decision 0032). It samples
+ * Finds a key that splits a range's load evenly, like CockroachDB's load-based splitter (decision 0013). It samples
  * candidate keys from requests, then counts how later requests fall on either side. A sequential workload therefore
  * yields no split key, which is right: all its load would stay on one side.
  */

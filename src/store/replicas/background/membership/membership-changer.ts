@@ -66,6 +66,9 @@ interface LeaderState {
  *
  * The new id is sent to the node only after the entry that assigns it is applied. Until then, another leader could
  * overwrite that entry and assign the same id to another node.
+ *
+ * An invitation has no replica id, or the node could conclude that it had missed a split, and create a voter with that
+ * id.
  */
 export class MembershipChanger {
   readonly #deps: MembershipChangerDeps

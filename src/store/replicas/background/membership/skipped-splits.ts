@@ -38,6 +38,9 @@ interface SkippedSplitsDeps {
  *
  * The new voter grants no votes for one election timeout, like the voters that a split creates, because the parent's
  * leader may still be serving these keys.
+ *
+ * It is not created while a local replica covers its keys, because that may be a parent with the data. A directory that
+ * was reset to before its join looks like a first WAL, which only peers detect (decision 0009).
  */
 export class SkippedSplits {
   readonly #deps: SkippedSplitsDeps

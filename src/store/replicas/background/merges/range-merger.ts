@@ -33,7 +33,7 @@ interface Offers {
 }
 
 /**
- * Merges neighbouring ranges that are both empty (decision 0098). The rules that make a merge safe are in kv/merge.ts.
+ * Merges neighbouring ranges that are both empty (decision 0013). The rules that make a merge safe are in kv/merge.ts.
  * This class only decides when to try, so it may use clocks and outdated information.
  *
  * In each round, the leader of an empty range tosses a coin, and may offer the range to its left neighbour. That one

@@ -13,11 +13,15 @@ interface TombstoneCollectorDeps {
 }
 
 /**
- * Drops the WAL tombstones of absorbed ranges, so that their number follows the live ranges (decision 0098).
+ * Drops the WAL tombstones of absorbed ranges, so that their number follows the live ranges (decision 0013).
  *
  * A tombstone keeps a removed replica from being created again without its votes. The meta index cannot do that instead,
  * because this node's copy of it may become outdated or empty. So the merges that the index shows are copied to the WAL,
  * in the same record that drops the tombstones.
+ *
+ * A merge replaces all earlier ones inside its span. If the only record of them is corrupt, the index alone protects
+ * against replayed splits until it has been copied again. The tombstone of a replica that never had a state has no
+ * span, and stays if the node restarts before the range is absorbed.
  */
 export class TombstoneCollector {
   readonly #deps: TombstoneCollectorDeps

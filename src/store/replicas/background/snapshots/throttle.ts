@@ -24,7 +24,7 @@ interface SnapshotThrottleDeps {
 
 /**
  * Limits a node's outgoing and incoming snapshots to the cluster's snapshot rate, and slows them further while clients
- * are waiting for an overloaded node (decision 0021). Chunks with the urgency of an outage are exempt from both.
+ * are waiting for an overloaded node (decision 0012). Chunks with the urgency of an outage are exempt from both.
  */
 export class SnapshotThrottle {
   readonly #deps: SnapshotThrottleDeps

@@ -6,7 +6,7 @@ import type { Replica } from '../../replica/replica.js'
 const FULL_MESH_PEERS_MAX = 8
 
 /**
- * The peers whose node heartbeats this node needs: those with which it shares a range (decision 0166). Two learners do
+ * The peers whose node heartbeats this node needs: those with which it shares a range (decision 0033). Two learners do
  * not need each other, which matters because every node has a replica of the meta range.
  */
 export class Neighbours {

@@ -204,7 +204,7 @@ export class Watches {
     return [...queued, ...this.#unwatch(replica)]
   }
 
-  /** Serves the poll if the range had the watcher's digest at the watcher's version (decision 0057). */
+  /** Serves the poll if the range had the watcher's digest at the watcher's version (decision 0029). */
   #verify(poll: Poll): void {
     const { replica, unverified } = poll
     if (unverified === null) return this.#serve(poll)
