@@ -1,5 +1,5 @@
 /**
- * The rows of a checkpointer with the prefix `P` (decision 0109).
+ * The rows of a checkpointer with the prefix `P`.
  *
  * | key | value |
  * |---|---|
@@ -7,6 +7,11 @@
  * | `[...P, 'writes', thread, namespace, checkpoint, task]` | `TaskRow` |
  * | `[...P, 'uploads', thread, id]` | true, while chunks are written ahead of the row that will refer to them |
  * | `[...P, 'chunks', thread, hash]` | bytes |
+ *
+ * A chat is one channel, so storing each changed channel would store all earlier images again with every message. And
+ * the branches of a thread count their versions separately, so a channel's version does not identify a value. Large
+ * values are therefore cut into chunks, which are stored under their hash. A checkpoint writes only those that its
+ * parent lacks. It has no TTL, because a delta channel is rebuilt from older ones.
  */
 import { keyElement } from '../shared/key-element.js'
 import type { Tuple } from '../shared/options.js'

@@ -1,5 +1,5 @@
 /**
- * The rows of a bucket with the prefix `P` (decision 0091).
+ * The rows of a bucket with the prefix `P`.
  *
  * | key | value |
  * |---|---|
@@ -11,6 +11,9 @@
  *
  * The uploads sort last, so that an interrupted `deleteRange` of the whole prefix leaves no part that a sweep would miss.
  * If `P` is a key group `[G]`, each key is `[[...G, …]]` instead, because a split could never divide one group.
+ *
+ * Nodes keep their limit on a row, because a Raft entry is applied without a pause. A reader gets a head and its parts
+ * from one snapshot. Only a sweep deletes parts, so replacement, expiry and crashes need no code of their own.
  */
 import { Buffer } from 'node:buffer'
 import { invalidArgument } from '../../common/base/arguments.js'

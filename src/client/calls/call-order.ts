@@ -11,7 +11,7 @@ const NO_CALLS: readonly Call[] = []
 const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writes: [], returnCurrent: false }
 
 /**
- * Makes one client's calls on a key take effect in the order in which they were made (decision 0022).
+ * Makes one client's calls on a key take effect in the order in which they were made (decision 0069).
  *
  * Suppose that a caller starts `put(k, 1)` and `put(k, 2)` without awaiting them. If the first is delayed or retried,
  * it could overwrite the second. Waiting for each reply would be slow, so writes are pipelined, and each request lists
@@ -32,6 +32,9 @@ const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writ
  *
  * A batch across ranges is not pipelined, because each of its attempts has new sequence numbers. It begins when the
  * earlier writes have ended, and later writes wait for its end.
+ *
+ * A write that lists a cancelled write in `after` is still rejected. Suppose that put A goes to `x`, batch B to `x` and
+ * `y`, and put C to `x`. C waits only for B, so if cancelling B released C, then C could overtake A.
  */
 export class CallOrder {
   readonly #newestWriteByKey = new InFlightMap<Key, WritePosition>()

@@ -46,7 +46,7 @@ interface RangeQueue {
 }
 
 /**
- * Ends the doubt about writes of unknown outcome (decision 0022).
+ * Ends the doubt about writes of unknown outcome (decision 0069).
  *
  * Such a write may still be on its way, for example in a stalled connection. This class pushes its id to the range of
  * its first key until that is acknowledged. The range has then either executed the write, or refuses it forever. The

@@ -19,7 +19,7 @@ const DENIED_QUEUES_MAX = 1_000
 const deniedQueues = new WeakMap<ClientCore, Set<Key>>()
 
 /**
- * Competes for a lock with other clients, in order of arrival (decision 0102). After a failed attempt it adds a row to
+ * Competes for a lock with other clients, in order of arrival (decision 0070). After a failed attempt it adds a row to
  * the lock's queue, and waits until no earlier row is left and the lock is free.
  *
  * The queue only orders the attempts. A user without permission on it competes for the key directly, which is safe.

@@ -4,7 +4,7 @@ import { limits } from '../../common/base/limits.js'
 import { encodeTuple } from '../../common/base/tuple.js'
 import { QUEUE_SUFFIX, WAITER_NAME_BYTES_MAX, WAITER_NAME_CHARACTERS } from '../../common/base/waiter-keys.js'
 
-// The queue of a lock consists of one row for each waiting client, directly behind the lock's key (decision 0102). It is
+// The queue of a lock consists of one row for each waiting client, directly behind the lock's key (decision 0070). It is
 // therefore usually in the same range, and covered by the same permission on a prefix.
 
 /** A row's name is a version in 14 hexadecimal digits, and an id that breaks ties. */

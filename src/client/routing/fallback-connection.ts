@@ -16,7 +16,7 @@ interface Paths {
 }
 
 /**
- * A connection to a node that may be reachable only through another node (decision 0060). It dials directly, and also
+ * A connection to a node that may be reachable only through another node (decision 0004). It dials directly, and also
  * through a gateway if that fails or is slow, like Happy Eyeballs (RFC 8305). Whenever the direct path opens, it takes
  * over, and the forwarded one is closed as soon as its requests are answered.
  */

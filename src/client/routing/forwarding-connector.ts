@@ -26,7 +26,10 @@ interface ForwardingDeps {
 /**
  * Adds forwarding to a connector, for the addresses at which no node has ever answered this client. A failure at any
  * other address most likely means that its node is down, and asking the other nodes would only burden them. So such an
- * address is forwarded only on evidence of a partial partition (decision 0060).
+ * address is forwarded only on evidence of a partial partition (decision 0004).
+ *
+ * The evidence is that other nodes still name that node as a leader after an election timeout of silence. The client
+ * then asks two gateways, since one may be on its own side of the cut.
  */
 export class ForwardingConnector implements Connector {
   readonly #deps: ForwardingDeps

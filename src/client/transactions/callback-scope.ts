@@ -1,4 +1,11 @@
-/** Detects calls that bypass `tx` from inside the callback of a transaction (decision 0077). */
+/**
+ * Detects calls that bypass `tx` from inside the callback of a transaction (decision 0069).
+ *
+ * The callback runs in an `AsyncLocalStorage` scope, which all copies of the SDK share. Only public methods check it,
+ * because the SDK's own timers and streams may inherit a scope. Watches, `db.cluster`, `db.auth` and the release of a
+ * lock are not checked. Nor can the scope see work that starts after the callback has returned, or behind a queue that
+ * loses the async context.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { expectArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'

@@ -27,7 +27,7 @@ interface KeyQueue {
 }
 
 /**
- * Makes one client's work on a busy key take turns (decision 0068). The key's range would serialize it anyway, but a
+ * Makes one client's work on a busy key take turns (decision 0067). The key's range would serialize it anyway, but a
  * burst that waits there fills the range's lock queue and the client's admission limit, and aborts itself.
  *
  * This is only scheduling. A member waits for one key and holds none meanwhile, so it can neither deadlock nor starve.

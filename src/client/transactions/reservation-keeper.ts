@@ -7,7 +7,7 @@ import { reservesReads } from './priority.js'
 const RENEWAL_INTERVAL_MS = 300
 
 /**
- * Renews the reservations of one attempt of a transaction, until it ends or its time is used up (decision 0068). The
+ * Renews the reservations of one attempt of a transaction, until it ends or its time is used up (decision 0067). The
  * renewals stop if the client dies, so its keys are free again within a second.
  */
 export class ReservationKeeper {

@@ -22,7 +22,7 @@ export const noBackoff: Backoff = { pauseMs: 0 }
 
 /**
  * Makes background work yield to client requests while the event loop lags, as CockroachDB does based on scheduler
- * latency (decision 0044).
+ * latency (decision 0059).
  *
  * When timers fire late, a backoff period of three seconds begins. Background work must still finish under constant
  * overload, so the periods are paid from a token bucket, the budget, which refills only between them.

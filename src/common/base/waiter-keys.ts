@@ -2,7 +2,7 @@ import type { Span } from './descriptor.js'
 import type { Key } from './ids.js'
 import { encodeTuple } from './tuple.js'
 
-// The waiters of a lock have rows directly behind its key (decision 0102). They are not the user's data, so scans, counts
+// The waiters of a lock have rows directly behind its key (decision 0070). They are not the user's data, so scans, counts
 // and watches leave them out.
 
 const TAG = '$waiter'

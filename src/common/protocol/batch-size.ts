@@ -1,7 +1,7 @@
 import type { LimitValues } from '../base/limits.js'
 
 // A range applies a batch without a pause, and that takes time for each key, however small. So a batch is limited by one
-// size, in which operations count as well as bytes (decision 0068).
+// size, in which operations count as well as bytes (decision 0067).
 
 /** What each operation beyond the first `batchOperationsMax` adds to the size of a batch. */
 const OPERATION_BYTES = 256

@@ -46,7 +46,7 @@ export class StreamForwarder {
 }
 
 /**
- * Serves a stream for a node that the client cannot reach (decision 0060). This node connects to the target with its
+ * Serves a stream for a node that the client cannot reach (decision 0004). This node connects to the target with its
  * own certificate, which may do anything. So the stream is an ordinary session here, which authorizes, limits and
  * audits every request before it is relayed. Clients name a node, never an address.
  */

@@ -1,7 +1,6 @@
 /**
  * A value that is too large for a run's state is stored apart, in a bucket, and the run holds a `LargeValue` in its
- * place (decision 0091). The run passes that reference on like any value. Hosts load it wherever user code gets the
- * value.
+ * place. The run passes that reference on like any value. Hosts load it wherever user code gets the value.
  *
  * The key of a value is a *scope*, which says who has made it, followed by the hash of its content. All values of a
  * root and of its descendants are under the root's workflow and id, so they outlive the child that made them. There are
@@ -12,6 +11,11 @@
  *   'o-1', 1700000000000, 0, 'ship', 's-1', 0]`.
  * - The root's input, and the values that were copied from it into the run's graph:
  *   `[workflow, id, 'input', hashOfInput]`.
+ *
+ * A periodic sweep deletes a value once the innermost existing run of its scope has dropped that round, or none exists.
+ * Nothing is counted or copied, so an erased child or a stale worker's upload needs no special case. But a pass reads
+ * every run that has large values, which takes hours for a million. A child that is kept longer than its root keeps the
+ * values that it has made, and loses a large input.
  */
 import { encodeLargeValue } from '../../../../client/data/values.js'
 import { HoldfastError } from '../../../../common/base/errors.js'

@@ -69,7 +69,7 @@ interface LockQueueDeps {
 }
 
 /**
- * The requests that wait for locks or reservations at one replica (decision 0068). A prepare stays behind the
+ * The requests that wait for locks or reservations at one replica (decision 0067). A prepare stays behind the
  * requests that it conflicts with, so that new locks cannot starve them.
  *
  * Deadlocks are prevented by wound-wait: a transaction that may hold locks elsewhere pushes any younger one that it

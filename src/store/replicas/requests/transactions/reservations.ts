@@ -26,7 +26,7 @@ interface Reservation {
 }
 
 /**
- * The keys of one range that transactions have reserved after repeated conflicts (decision 0068). They exist only in the
+ * The keys of one range that transactions have reserved after repeated conflicts (decision 0067). They exist only in the
  * leader's memory. A commit is validated in any case, so losing a reservation costs only a retry.
  */
 export class Reservations {
