@@ -91,7 +91,7 @@ async function run(context: Context, location: string, flags: RestoreDataFlags):
   if (conflict > 0) context.exitCode = EXIT_NOT_FOUND
 }
 
-/** Several clusters may share a backup key, so decryption does not prove whose backups these are (decision 0235). */
+/** Several clusters may share a backup key, so decryption does not prove whose backups these are (decision 0042). */
 function expectSource({ source, expected }: { source: string; expected: string }): void {
   if (source === expected) return
   const problem = `these are backups of cluster ${source}, and not of ${expected}`

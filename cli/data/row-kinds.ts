@@ -9,7 +9,12 @@ import { contains } from '../../src/common/base/span.js'
 import { isWaiterKey } from '../../src/common/base/waiter-keys.js'
 import type { StoredRow } from './rows.js'
 
-/** What a row is a part of, which decides how a tool may copy it (decision 0016). */
+/**
+ * What a row is a part of, which decides how a tool may copy it (decision 0042).
+ *
+ * Exports get filtered and edited, so an import lets a table or bucket write its derived rows anew. It refuses the rows
+ * of apps, which only a backup copies consistently.
+ */
 export type RowKind =
   | { readonly kind: 'plain' }
   | { readonly kind: 'app' }

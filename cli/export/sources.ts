@@ -1,4 +1,9 @@
-/** Finds what an export of an app consists of. Everything is read from one snapshot (decision 0016). */
+/**
+ * Finds what an export of an app consists of. Everything is read from one snapshot.
+ *
+ * The rows of an app are logs that no other tool can read. So states are computed from the stored deltas, without the
+ * app's code, and are written as plain JSON, from which other tools can infer the columns.
+ */
 import { expectName } from '../../src/app/model/entity/definition.js'
 import {
   type EntityCategory,

@@ -36,8 +36,11 @@ export interface DataRestore {
 }
 
 /**
- * Copies the selected items from a backup into a running cluster (decision 0148). Everything is read and checked before
+ * Copies the selected items from a backup into a running cluster (decision 0042). Everything is read and checked before
  * the first write. Each item is then compared with the cluster and written atomically, so no progress has to be stored.
+ *
+ * The newest record of each key is first collected in a temporary LevelDB, because the chunks of a continuous backup
+ * are not sorted.
  */
 export async function restoreData(restore: DataRestore): Promise<void> {
   const { db, extract, selectors, options } = restore

@@ -1,6 +1,10 @@
 /**
  * Holds an app under `holdfast dev` to the permissions that it declares. The development cluster has no users, so its
- * nodes allow everything, and the app's own clients make the checks that a node with TLS would make (decision 0150).
+ * nodes allow everything, and the app's own clients make the checks that a node with TLS would make (decision 0041).
+ *
+ * A warning would go unread, and TLS in development would make every script need a certificate. The checks repeat the
+ * node's rules, which test/deploy/dev-parity.slow.test.ts keeps equal. For a call to another app, they only require
+ * that the app is declared.
  */
 import type { CallBody } from '../../client/calls/call.js'
 import { sdkObservers } from '../../client/observers.js'

@@ -24,7 +24,7 @@ const EXPECTED =
   `read: or write: with keys such as *, cart/*, ["user",*] or [["game",*]], whose numbers need no rounding; ${ENTITY_VERBS.join(':, ')}: with APP/TYPE ` +
   `or APP/*; host:APP; deploy: or runner: with APP or *; or one of ${CLUSTER_VERBS.join(', ')}`
 
-/** The rows of the runners that run all apps. Other runners register under each of their apps (decision 0230). */
+/** The rows of the runners that run all apps. Other runners register under each of their apps (decision 0232). */
 const SHARED_RUNNERS = [deployKeys.runner(), deployKeys.runnerHeartbeat()].map((key) => tuplePrefix(encodeTuple(key)))
 
 /**

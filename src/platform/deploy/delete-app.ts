@@ -1,5 +1,5 @@
 /**
- * Deletes an app together with its deployment (decision 0143). The spec and the plan stay, with nothing except their
+ * Deletes an app together with its deployment (decision 0142). The spec and the plan stay, with nothing except their
  * counters. So generations, releases and host ids are never reused, and a runner that was cut off needs no special case.
  */
 import {

@@ -1,9 +1,12 @@
 /**
  * The registry of runners. A runner with `--apps` registers once for each of them, under keys that only `runner:APP` may
- * write. So no runner can pose as one of another app, or read what those report (decision 0230).
+ * write. So no runner can pose as one of another app, or read what those report (decision 0232).
  *
  * A runner of all apps has one registration and heartbeat, which the users of every app may read. So it keeps the details
- * of its hosts in a further row for each of their apps (decision 0230).
+ * of its hosts in a further row for each of their apps.
+ *
+ * The names of runners are not authenticated. So probes go by address, and each app maps addresses to names with its
+ * own registrations.
  */
 import { hasShape } from '../../app/for-runners.js'
 import type { BatchOperation, Holdfast } from '../../client/types.js'

@@ -29,7 +29,7 @@ export function preemptibleHosts(situation: Situation, maySleep: boolean): numbe
 
 /**
  * Chooses the hosts to stop for one starved app. Returns null if stopping hosts would not help any. `runners` and `hasApp`
- * must come from the rows of the scaler's own app, because those of another app can name any runner (decision 0230).
+ * must come from the rows of the scaler's own app, because those of another app can name any runner (decision 0232).
  */
 export function choosePreemption(
   plans: ReadonlyMap<string, Plan>,

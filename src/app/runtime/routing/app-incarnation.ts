@@ -1,5 +1,5 @@
 /**
- * Keeps the hosts of a deleted app from writing to a new app of the same name (decision 0143).
+ * Keeps the hosts of a deleted app from writing to a new app of the same name (decision 0142).
  *
  * An *incarnation* is one life of an app, from its creation to its deletion. It is identified by the store version of
  * one row, which the first host creates and only a deletion changes. A host remembers that version when it starts, and

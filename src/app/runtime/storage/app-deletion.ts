@@ -1,5 +1,5 @@
 /**
- * Deletes all rows of an app (decision 0143).
+ * Deletes all rows of an app (decision 0142).
  *
  * A deletion begins by rewriting the app's incarnation row. Hosts make their heartbeats and their claims of shards
  * conditional on that row's version, so from then on they are fenced: those writes fail. The row is deleted last.

@@ -1,4 +1,9 @@
-/** The cryptography of encrypted backups (decision 0235). docs/reference/cluster.md specifies the format. */
+/**
+ * The cryptography of encrypted backups (decision 0042). docs/reference/cluster.md specifies the format.
+ *
+ * Files are small enough to be authenticated whole before they are parsed. Random nonces allow 2^32 files per key,
+ * which is 45 years at three files per second.
+ */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { invalidArgument } from '../../../common/base/arguments.js'

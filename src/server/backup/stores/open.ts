@@ -28,7 +28,7 @@ export function expectKeyForBackup({ backupKey }: BackupKeyOptions): void {
   throw new HoldfastError('FAILED_PRECONDITION', `a backup needs a --backup-key, ${risk}. ${advice}`)
 }
 
-/** A restore must not trust unencrypted backups just because its key was forgotten (decision 0235). */
+/** A restore must not trust unencrypted backups just because its key was forgotten (decision 0042). */
 export function expectKeyForRestore({ backupKey }: BackupKeyOptions): void {
   if (backupKey !== undefined) return
   const risk = 'since whoever can write to the location could have replaced them with unencrypted ones'

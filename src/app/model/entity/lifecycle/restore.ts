@@ -1,4 +1,9 @@
-/** Restoring an entity: committing an earlier state of it again, from its own log or from a backup (decision 0148). */
+/**
+ * Restoring an entity: committing an earlier state of it again, from its own log or from a backup (decision 0042).
+ *
+ * Snapshots remember the source of the last restore, so a retry cannot undo later calls or fire a timer twice. A timer
+ * that is due may have fired before the loss, and the log that would tell may be gone, so the operator must choose.
+ */
 
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { needsReducers } from '../log/commit.js'
