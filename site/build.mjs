@@ -1,4 +1,8 @@
-// Builds the documentation site (decision 0111). `npm run docs` runs this, after installing the packages of this folder.
+// Builds the documentation site. `npm run docs` runs this, after installing the packages of this folder.
+//
+// The pages must also read well on GitHub, so VitePress runs on a staged copy, and there is no live reload. Every file
+// that a page links to becomes a page, so the site needs no link to the repository. A missing page or anchor, or a
+// resource on another server, fails the build. That is too slow for `.ci/run`, so the site's own workflow builds it.
 import { once } from 'node:events'
 import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, posix } from 'node:path'

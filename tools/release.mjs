@@ -1,5 +1,10 @@
-// Builds and publishes a release, as .github/workflows/release.yml does for a tag (decision 0371). `publish` runs where
-// the credentials are, so it needs no packages, and runs none of their code.
+// Builds and publishes a release, as .github/workflows/release.yml does for a tag. `publish` runs where the credentials
+// are, so it needs no packages, and runs none of their code.
+//
+// The parts cannot be published atomically, and npm never accepts a version twice. So the image and the chart go first:
+// if npm has a package with the checksum of the built file, they are complete. The container registry is never asked,
+// because its answers for a missing image and for a missing permission look alike. The build writes the repository's
+// address into the parts, so that a fork needs no changes. No test reaches a real registry.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'

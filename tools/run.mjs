@@ -1,5 +1,8 @@
 // The single entry point of this checkout, for people and CI: updates the packages and the build, then runs a task.
 // Needs only Node and npm, so nothing here may import a package.
+//
+// Each npm script begins with `exec`. npm forwards signals only to its `sh -c`, and dash would stay between the two, so
+// SIGTERM would orphan a cluster.
 import '../cli/check-node.mjs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'

@@ -3,7 +3,12 @@ import { INSTALLED_SERVER, TEMPLATES, type Template } from './templates.js'
 const link = (path: string) => `[${path}](${INSTALLED_SERVER}/${path})`
 const guide = (name: string) => link(`docs/guides/${name}.md`)
 
-/** Returns a project's AGENTS.md, which coding agents read before they begin. */
+/**
+ * Returns a project's AGENTS.md, which coding agents read before they begin.
+ *
+ * It has pointers, the rules whose breach causes no error, and the commands that check the work. Whatever an error
+ * message explains stays out. The file is not updated with the packages, so the pages that it names cannot move.
+ */
 export function agentsFile({ entry }: Template): string {
   const templates = Object.values<Template>(TEMPLATES)
   const examples = templates.map((each) => `- For ${each.summary}: ${link(each.guide)} and ${link(each.folder)}`)

@@ -1,5 +1,8 @@
 // The only two ways in which a run may leave out cases of a table. Both count what they leave out, and the run reports
 // the totals at its end (omissions-reporter.ts).
+//
+// A table that ran only its first row in CI would leave behaviours untested without a word. So
+// test/conventions/tiers.test.ts rejects other ways to make a case depend on the tier.
 import { inject, TestRunner } from 'vitest'
 
 /** Which cases of tables a run includes. `selectTests` in tools/lib/tiers.mjs decides that. */

@@ -1,4 +1,7 @@
-// Adapts the Markdown of a package, whose relative links were written for the whole checkout (decision 0400).
+// Adapts the Markdown of a package, whose relative links were written for the whole checkout.
+//
+// A link to a file that is left out becomes text that names its path, which also hides a file that should have been
+// packed.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 

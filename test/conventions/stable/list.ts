@@ -1,4 +1,7 @@
-// Compares the list of the names that have ever been stable with what is stable now (decision 0360).
+// Compares the list of the names that have ever been stable with what is stable now.
+//
+// Comparing with the last release would need its tag or package, which a shallow or offline clone lacks, and would
+// protect nothing that is added between releases.
 import { readFileSync, writeFileSync } from 'node:fs'
 
 /** The stable part of one kind of interface, such as the types or the commands. */

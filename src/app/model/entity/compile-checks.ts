@@ -4,6 +4,10 @@
  *
  * The check is a constraint and not a part of the parameter's type, because TypeScript 7 postpones a constraint when
  * definitions refer to each other. Any other look at what their handlers return makes their types circular.
+ *
+ * A plain type cannot refuse an `async` handler, because each way to say "anything but a promise" also refuses
+ * `unknown` and type parameters. These checks rely on how the compiler infers, so test/types runs them on TypeScript 6
+ * and 7.
  */
 
 /** Any object or function. */

@@ -6,6 +6,9 @@ const KiB = 1024
 /**
  * The default limits of Holdfast's own simulations. They are much smaller than in production, so that a one-minute run
  * reaches them. The public `simulate` does not use them.
+ *
+ * Code that rejects, splits, delays or drops work because of a limit reports the hit. `npm run sim -- --ci` fails if no
+ * seed hits a limit, unless test/sim/runner/limit-exceptions.ts gives a reason.
  */
 export const simulatedLimits: Partial<LimitValues> = {
   walSegmentBytes: 256 * KiB,

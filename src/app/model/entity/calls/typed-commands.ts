@@ -1,5 +1,5 @@
 /**
- * Types for the commands of the built-in entities: runs, limiters, the scheduler and consumer partitions (decision 0174).
+ * Types for the commands of the built-in entities: runs, limiters, the scheduler and consumer partitions.
  *
  * The arguments of a command travel, and are stored, as a list. Its definition gives each position a name and a type, so
  * that senders and handlers both work with named fields, and the compiler checks one against the other.
@@ -11,6 +11,10 @@
  * commands.skip({ id: 'a', revision: 7 }) // { name: 'skip', args: ['a', 7] }
  * commands.skip.parse(['a', 7]) // { id: 'a', revision: 7 }
  * ```
+ *
+ * One object would need no positions. But handlers would have to accept both forms for as long as a dead letter is
+ * kept, and a retry across an upgrade would no longer match the hash of its arguments. An absent field and an
+ * `undefined` one give lists of different lengths, and the types are not checked at run time.
  */
 
 import { assert } from '../../../../common/base/assert.js'
