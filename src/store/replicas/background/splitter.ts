@@ -38,9 +38,9 @@ export interface SplitterDeps {
 }
 
 /**
- * Splits locally led ranges that are larger than `splitBytes`, or that the allocator finds too busy
- * (decision 0013). It proposes the same command as a manual split. The command carries the generation that was
- * measured, so a stale one is rejected when it is applied. A failed split is retried in a later round.
+ * Splits locally led ranges that are larger than `splitBytes`, or that the allocator finds too busy (decision 0013). It
+ * proposes the same command as a manual split. The command carries the generation that was measured, so a stale one is
+ * rejected when it is applied. A failed split is retried in a later round.
  */
 export class Splitter {
   readonly #deps: SplitterDeps
