@@ -1,4 +1,4 @@
-/** Runs the command of `holdfast dev --run`, which is usually a web framework's development server (decision 0159). */
+/** Runs the command of `holdfast dev --run`, which is usually a web framework's development server (decision 0085). */
 import { once } from 'node:events'
 import { spawnCommandGroup } from '../../src/app/process/process-group.js'
 import { onAbort } from '../../src/common/base/abort.js'

@@ -1,5 +1,5 @@
 /**
- * Lets `holdfast dev` deploy entity types whose state has changed without a migration (decision 0110). It prepares the
+ * Lets `holdfast dev` deploy entity types whose state has changed without a migration (decision 0078). It prepares the
  * stored data for the new code, so hosts check it as strictly as they do in production.
  */
 

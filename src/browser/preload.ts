@@ -1,4 +1,4 @@
-/** Reads a view while a page is rendered on a server (decision 0159). */
+/** Reads a view while a page is rendered on a server (decision 0177). */
 import type { Arguments } from '../app/model/entity/types.js'
 import { ClientError, clientError, expectOnlyOptions } from './errors.js'
 import type { RequestFields, WireError } from './protocol.js'

@@ -1,6 +1,13 @@
 /**
  * Keeps track of the hosts in this process, so that a new one can replace those that run older code, as after a
- * development server's hot reload (decision 0079).
+ * development server's hot reload.
+ *
+ * Without that, both would share the shards, and old code would keep answering. An error instead would make every user
+ * write reload hooks. Definitions are matched by name, because equal source text can call a changed helper. The earlier
+ * app remains a caller, since modules that were not reloaded may still hold it.
+ *
+ * Hosts in other worker threads or `vm` contexts are not found. A reload waits for running tasks, and if the new host
+ * then fails to start, calls fail until the next reload.
  */
 
 /** A host that is starting or running. Other copies of this package use it too, so only add to this interface. */

@@ -1,6 +1,9 @@
 /**
- * Keeps a `Buffer` apart from a `Uint8Array` (decision 0124). Neither can stand in for the other: `toString('base64')`
+ * Keeps a `Buffer` apart from a `Uint8Array`. Neither can stand in for the other: `toString('base64')`
  * works only on a Buffer, and `slice` copies only a Uint8Array.
+ *
+ * A Buffer is MessagePack extension 73. A new tag of extension 72, which has maps and sets, would be read as a Set by
+ * older clients, whereas an unknown extension is refused.
  */
 import { Buffer } from 'node:buffer'
 import { addExtension } from 'msgpackr'

@@ -146,7 +146,7 @@ export class LogClock {
   }
 
   /**
-   * Moves log time forward to the timestamp of a Raft log that is far ahead of the clocks (decision 0053).
+   * Moves log time forward to the timestamp of a Raft log that is far ahead of the clocks (decision 0028).
    *
    * Suppose that all clocks were a day fast and have been corrected. After a restart, log time begins a day behind the
    * versions in the log. Versions never decrease, so without this jump their time would stand still for a day.

@@ -13,7 +13,8 @@ export function killProcess(): never {
   if (isMainThread) process.abort()
   try {
     // A worker thread has no `abort`, and the main thread may be blocked in a system call, where not even the inspector
-    // reaches it. This function of V8 executes a trap instruction in the calling thread (decision 0370).
+    // reaches it. This function of V8 executes a trap instruction in the calling thread, so the process ends
+    // with SIGTRAP, and may leave a core dump. It is no public API, so its test must pass on each new version of Node.
     setFlagsFromString('--allow-natives-syntax')
     runInThisContext('%SystemBreak()')
   } catch {

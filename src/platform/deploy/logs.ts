@@ -19,7 +19,7 @@ import { isLogBatch } from './row-shapes.js'
 
 /**
  * The message of each line that a runner prints for an app. The app's own words go in the field `text`, so that they
- * cannot pass for a message of the runner (decision 0062).
+ * cannot pass for a message of the runner.
  */
 export const APP_OUTPUT = 'app'
 

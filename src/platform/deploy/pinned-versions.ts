@@ -1,5 +1,5 @@
 /**
- * A run starts its children with the workflow versions that it started with (decision 0063). An earlier release can be
+ * A run starts its children with the workflow versions that it started with (decision 0186). An earlier release can be
  * started for a task or a function, but not for a graph, and only once a child has been refused. So a release must itself
  * export the versions that open runs still need.
  */

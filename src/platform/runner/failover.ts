@@ -6,7 +6,7 @@ const FAILOVER_HOSTS = 2
 
 /**
  * Returns how many hosts an awake app needs so that it survives the loss of a machine: two if they can be on different
- * runners, and otherwise one (decision 0207). A running host takes over within about a second, whereas a replacement must
+ * runners, and otherwise one (decision 0061). A running host takes over within about a second, whereas a replacement must
  * wait for the runner to expire, and then start. The app's load does not need the second host, so that takes only memory
  * which is free, and never counts as unplaced. Pure.
  */

@@ -35,7 +35,7 @@ interface UsedHost {
 
 /**
  * Decides which hosts get a runner's HTTP connections, when those connections must end, and whether a load balancer
- * should use this runner at all (decision 0206).
+ * should use this runner at all (decision 0061).
  */
 export class HttpRoutes {
   readonly prober: Prober

@@ -1,7 +1,10 @@
 /**
- * Keeps the hosts of an app on machines that can reach each other (decision 0206). Two hosts that reach the store but not
+ * Keeps the hosts of an app on machines that can reach each other (decision 0061). Two hosts that reach the store but not
  * each other both consider every shard theirs. That is safe, but they keep taking the shards from each other, and calls
  * take seconds.
+ *
+ * Hosts that were replaced on the other side move back one at a time after the partition. Only the scaler remembers it,
+ * so if another runner takes that role meanwhile, they stay until a runner joins or the app is deployed.
  */
 import { isActive, type Plan } from '../deploy/rows.js'
 import { type RunnerViews, stopHosts } from './plan.js'

@@ -21,7 +21,7 @@ interface Machine {
 }
 
 /**
- * Finds out whether this machine can connect to the hosts of other runners (decision 0206). Heartbeats cannot tell, because
+ * Finds out whether this machine can connect to the hosts of other runners (decision 0061). Heartbeats cannot tell, because
  * they go through the store. A probe is answered by the runner, so a host that is merely busy stays reachable.
  */
 export class Prober {

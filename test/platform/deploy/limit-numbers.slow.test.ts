@@ -1,4 +1,4 @@
-/** A run on another release never overrides the numbers that the active release gives a limit (decision 0411). */
+/** A run on another release never overrides the numbers that the active release gives a limit (decision 0090). */
 import { describe, expect, it } from 'vitest'
 import { type App, entity, graph, type Limit, limit, task, workflow } from '../../../src/app/index.js'
 import { rollback } from '../../../src/platform/deploy/operations.js'

@@ -1,5 +1,5 @@
 /**
- * Limits the TCP connections of each client address to the gateway before they carry any request (decision 0131).
+ * Limits the TCP connections of each client address to the gateway before they carry any request (decision 0130).
  *
  * A deployed app is reached through a runner, which forwards TCP connections and so hides the client's address. The
  * runner therefore starts each connection with a *preamble* of fixed length, which has a secret key and that address.

@@ -1,4 +1,4 @@
-/** Takes some upgrades of a Node server, and leaves everything else as it was (decision 0095). */
+/** Takes some upgrades of a Node server, and leaves everything else as it was. */
 import type { EventEmitter } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import type { UpgradeArguments } from './ws-port.js'

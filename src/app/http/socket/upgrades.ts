@@ -1,7 +1,11 @@
 /**
- * Takes a WebSocket handshake from a Node server to a session (decision 0095). The handshake passes through the server's
+ * Takes a WebSocket handshake from a Node server to a session. The handshake passes through the server's
  * middleware as an ordinary request, and is accepted only if it reaches the socket's route. Of the response, only the
  * cookies are kept.
+ *
+ * Accepting it at once would bypass the user's login check. Browsers apply no CORS to a handshake, so the origin is
+ * checked first. A site that may not send credentials keeps only known headers, because a login proxy turns cookies
+ * into headers of any name. Refusing its cookies instead would break the token login of a visitor who has any cookie.
  */
 import { randomUUID } from 'node:crypto'
 import type { EventEmitter } from 'node:events'

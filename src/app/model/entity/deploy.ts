@@ -1,4 +1,4 @@
-/** The code that a deployed host runs. Limiters use it to tell the active release from others (decision 0411). */
+/** The code that a deployed host runs. Limiters use it to tell the active release from others (decision 0090). */
 export interface Deploy {
   readonly release: number
   /**

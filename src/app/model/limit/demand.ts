@@ -1,6 +1,6 @@
 /**
  * Works out whether a limiter's waiters have a better use for a permit than a holder that waits for another limit
- * (decision 0410).
+ * (decision 0090).
  *
  * They have none if all of them need that other limit too. Most waiters may be in rows, which a command cannot read. So
  * the limiter keeps a summary of constant size, `WaiterNeeds`. Where the summary is imprecise, it leaves a limit out,

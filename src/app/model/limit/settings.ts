@@ -1,6 +1,9 @@
 /**
- * Decides whose numbers a limiter has (decision 0411): those of the release that was active last. Within one release, or
+ * Decides whose numbers a limiter has (decision 0090): those of the release that was active last. Within one release, or
  * without releases, the code of the limiter's host comes first, and then the newest request.
+ *
+ * Numbers carry the generation in which their release was active, and a limiter compares generations, and then times.
+ * So nobody has to read which release is active, and the rule holds while old and new hosts overlap.
  */
 
 import { HandlerContext } from '../entity/context.js'

@@ -1,7 +1,7 @@
 /**
  * Warns of a task that has both `concurrencyPerHost` and a limit that other work shares. A job gets its permits first, and
  * then waits for a slot. Only work that waits for a limit gives way, so a backlog of that task holds up the other work
- * (decision 0410).
+ * (decision 0090).
  */
 import type { LimitSpec } from './protocol.js'
 

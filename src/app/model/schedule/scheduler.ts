@@ -1,11 +1,14 @@
 /**
- * The built-in entity that holds all schedules of an app, and is the parent of their runs (decision 0066).
+ * The built-in entity that holds all schedules of an app, and is the parent of their runs.
  *
  * Each schedule has a timer `due:<name>` for its next occurrence, whose handler starts a run. The run reports its end
  * with `childEnded`, as any child does.
  *
  * Hosts register their schedules when they start. A deployed host passes the generation of its deploy. A self-managed
  * host has generation 0.
+ *
+ * With one entity, a deploy replaces all schedules in one commit, and their number is limited by the size of a state. A
+ * schedule has no code, so a host of any release can own the scheduler.
  */
 
 import { messageOf, type Outcome, RejectedError, unwrapOutcome } from '../entity/calls/outcome.js'

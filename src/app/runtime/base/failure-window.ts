@@ -1,6 +1,10 @@
 /**
- * Decides which operations are failing on this host (decision 0340). The heartbeat carries the verdict to the console and the
+ * Decides which operations are failing on this host. The heartbeat carries the verdict to the console and the
  * CLI. The alert `HoldfastOperationFailing` applies the same rule to the same counters.
+ *
+ * The rule is per operation, because a busy view would hide a broken checkout. It is per host, because a rule over all
+ * hosts would need their successes in the store, and would miss one broken host among many. In exchange, rare failures
+ * that are spread over many hosts go unreported, and a verdict can outlast its cause by the length of the window.
  */
 
 import type { FailingOperation } from '../../model/entity/rows.js'
@@ -11,7 +15,7 @@ export const FAILURE_RULE = { windowMs: 300_000, failuresMin: 5, shareMax: 0.05 
 
 /**
  * These are retried, and their owner stores a failure that lasts. That is then a problem of its own, until the moment of
- * its repair (decision 0089).
+ * its repair.
  */
 export const KINDS_WITH_STORED_FAILURES: readonly OperationKind[] = ['timer', 'tick', 'handler', 'load', 'consumer']
 

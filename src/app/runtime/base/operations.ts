@@ -1,6 +1,9 @@
 /**
- * Counts how each operation of an app has ended, and how long it took (decision 0340). Prometheus, the console and the CLI
+ * Counts how each operation of an app has ended, and how long it took. Prometheus, the console and the CLI
  * all get their figures from here.
+ *
+ * Only `failed` is a fault: a rejection is an answer, and a refusal shows as overload. The table is never stored, and
+ * reading it does not count as a use of the app.
  */
 
 import type { TaskFailure } from '../../model/workflow/api/types.js'

@@ -1,8 +1,11 @@
 /**
- * Retries or restarts many runs that have ended, and keeps the order of each ordered queue among them (decision 0398).
+ * Retries or restarts many runs that have ended, and keeps the order of each ordered queue among them.
  *
  * A run that starts again joins the end of its queue, and its start returns once it has a place. So the runs of one queue are
  * started one by one, in the order of their first starts.
+ *
+ * Ordering them by their ends would not do, because waiting runs are cancelled in any order. The caller stores nothing,
+ * so a second call finishes an interrupted one.
  */
 
 import { HoldfastError } from '../../../common/base/errors.js'

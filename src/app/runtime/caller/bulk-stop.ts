@@ -1,8 +1,11 @@
 /**
- * Cancels or terminates many runs without starting any of them (decision 0398).
+ * Cancels or terminates many runs without starting any of them.
  *
  * A run that stops frees its permits and its slots at workers, and whatever waits for those begins. So a run is stopped only
  * after the selected runs that wait for something that it holds.
+ *
+ * A run does not record that a worker has taken its task, so the caller asks the run's owner. Pausing the app instead
+ * would stop unrelated work, and an interrupted caller would leave it paused.
  */
 
 import { HoldfastError } from '../../../common/base/errors.js'

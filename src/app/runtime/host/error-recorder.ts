@@ -1,5 +1,5 @@
 /**
- * Collects the failures of a host's operations in groups, and writes them to the store now and then (decision 0350).
+ * Collects the failures of a host's operations in groups, and writes them to the store now and then.
  * Without a failure it has no timer, and neither reads nor writes.
  */
 

@@ -15,7 +15,7 @@ const POLL_INTERVAL_MS = 100
  *
  * Meanwhile the shards refresh them: they load each entity, and make an index unreadable if an entry has changed. After
  * a new migration, reads fail until the refresh has ended. The refresh that any later release or restart causes only
- * delays them, because the migrations are nearly always the same (decision 0110).
+ * delays them, because the migrations are nearly always the same (decision 0135).
  */
 export class RefreshWaits {
   readonly #host: HostServices & LocalHost

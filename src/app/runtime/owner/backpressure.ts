@@ -1,8 +1,13 @@
 /**
- * Refuses the transitions that send to a full receiver (decision 0050).
+ * Refuses the transitions that send to a full receiver.
  *
  * Only running a handler shows where it sends. So the handler runs behind a `SendGate`, which undoes the transition if
  * one of its receivers is full. The caller of a refused command retries, and a refused timer waits.
+ *
+ * The limit is per receiver, or one without a host would stop the messages to all others. A refusal is not committed,
+ * so the same idempotency key can succeed later. A call to a stalled receiver fails at once, because the caller's later
+ * calls wait behind it. A receiver that refuses a message postpones trimming its log, which it needs to tell that the
+ * retry is no duplicate. That postponement is lost if the receiver moves.
  */
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import { type Receiver, receiverName } from '../../model/entity/messages/message-queues.js'

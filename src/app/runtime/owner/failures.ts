@@ -25,9 +25,12 @@ const TEXT_LENGTH_MAX = 1_500
 /**
  * Stores why the entities of a shard cannot make progress. A timer or another background handler that fails commits
  * nothing, so the log does not show the failure. The shard record counts the failing entities, so that a reader finds
- * them without visiting the others (decision 0089). The warnings of `StateWarnings` are stored in the same way.
+ * them without visiting the others. The warnings of `StateWarnings` are stored in the same way.
  *
  * The rows are only for operators. No decision of a host depends on them.
+ *
+ * Heartbeats would need no cleanup, but every caller of an app may read them, and they end with their host. The rows
+ * cost a new owner one scan, and a load of the failing entities.
  */
 export class FailureIndex {
   readonly #shard: ShardServices

@@ -31,7 +31,7 @@ interface Measurement<T> {
 
 /**
  * Reports the entities of a shard that use more than half of a limit, so that an operator learns of a growing collection
- * before its commands fail (decision 0089). It also reports those that have stored NaN or an invalid date before
+ * before its commands fail. It also reports those that have stored NaN or an invalid date before
  * their app's upgrade from 0.8.0 was finalized. Only entities in memory are checked, because no others can change.
  */
 export class StateWarnings {

@@ -1,7 +1,10 @@
 /**
- * Stores the errors of an app in groups, with one row for each operation, class and source line (decision 0350).
+ * Stores the errors of an app in groups, with one row for each operation, class and source line.
  *
  * A row expires by its TTL, so that needs no host. All rows of an app are in one key group, and so in one range.
+ *
+ * The logs have the errors too, but a storm exceeds their rate limit, and self-managed hosts have neither stored logs
+ * nor a runner. The message is not part of a group's key, because it has ids and visitors' input.
  */
 
 import type { Holdfast } from '../../../client/types.js'

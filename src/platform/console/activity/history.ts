@@ -1,4 +1,10 @@
-/** Turns readings of ever-growing counters into the last hour of one app (decision 0351). It does no I/O. */
+/**
+ * Turns readings of ever-growing counters into the last hour of one app. It does no I/O.
+ *
+ * The console keeps this in memory, because `holdfast dev` has no Prometheus, and a successful request must write
+ * nothing more to the store. The points are computed here, because an hour of histograms is too much to send to a
+ * browser.
+ */
 
 import type { Operation, OperationKind, RunningAttempt } from '../../../app/runtime/base/operations.js'
 import { Counts, type Totals } from './counts.js'

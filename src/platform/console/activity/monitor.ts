@@ -1,4 +1,8 @@
-/** Reads the counters of the hosts and runners of each app, and keeps their history (decision 0351). */
+/**
+ * Reads the counters of the hosts and runners of each app, and keeps their history.
+ *
+ * A console cannot connect to a runner, so a runner reports the visitors that it has turned away in its heartbeat.
+ */
 
 import { keys } from '../../../app/model/entity/rows.js'
 import { coalesced } from '../../../app/runtime/base/timing.js'

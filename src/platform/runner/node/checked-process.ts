@@ -7,7 +7,10 @@ const KEEP_MS = 3_000
 
 /**
  * Keeps the process that has checked a release, so that it can become that release's first host. A save in
- * `holdfast dev` then loads the app once instead of twice (decision 0161).
+ * `holdfast dev` then loads the app once instead of twice.
+ *
+ * The process is kept only if it is just as a new host would be. A replayed run, a `migrate` hook, a changed variable
+ * or `--inspect` rules that out.
  */
 export class CheckedProcess {
   readonly #clock: Clock

@@ -12,7 +12,13 @@ export interface DebugTarget {
   onExit(): void
 }
 
-/** Gives debuggers one port that always leads to the newest host of an app (decision 0161). */
+/**
+ * Gives debuggers one port that always leads to the newest host of an app.
+ *
+ * A host at a breakpoint looks dead. So a debugged host is alone, its runner expects no heartbeat, and its monotonic
+ * clock skips any time in which the event loop stood still. A debugger attaches once the host is ready, and so misses
+ * top-level code.
+ */
 export class DebugProxy {
   readonly app: string
   readonly #server = createServer({ noDelay: true }, (socket) => this.#accept(socket))

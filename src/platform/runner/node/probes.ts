@@ -1,5 +1,5 @@
 /**
- * Probes are echoed over one long-lived connection, so that they fail whenever visitors' connections do (decision 0206).
+ * Probes are echoed over one long-lived connection, so that they fail whenever visitors' connections do (decision 0061).
  * A new connection would get through a firewall that has forgotten the old ones.
  */
 import { type AddressInfo, createServer, type Socket } from 'node:net'

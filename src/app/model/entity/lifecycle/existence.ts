@@ -1,4 +1,10 @@
-/** The option `createdBy`: which commands create an entity, and what all other requests get until then (decision 0179). */
+/**
+ * The option `createdBy`: which commands create an entity, and what all other requests get until then.
+ *
+ * A type with indexes has no default, because there a stray creation is visible to other users. `NOT_FOUND` is a
+ * rejection, so it is not logged as a failure. A feed carries it like a value, so nothing polls while an entity is
+ * missing. A message that overtakes the creation is rejected too, and is not held back.
+ */
 import { invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { MissingEntityError } from '../calls/outcome.js'

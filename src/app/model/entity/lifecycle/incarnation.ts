@@ -1,5 +1,5 @@
 /**
- * Tells apart the entities that have had one id, for `ctx.scopedId` (decision 0180).
+ * Tells apart the entities that have had one id, for `ctx.scopedId` (decision 0146).
  *
  * An incarnation lasts from a creation to the next deletion. Incarnations are counted, because a time or a revision would
  * differ when a creation is repeated after a restore. The entity's log keeps the count, and hands it over to its shard's

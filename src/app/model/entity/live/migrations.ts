@@ -1,5 +1,5 @@
 /**
- * Migrates a live state that a lower version of its entity type has stored (decision 0110).
+ * Migrates a live state that a lower version of its entity type has stored (decision 0078).
  *
  * The `Checkpoint` and the `LiveOrigin` each have their function here.
  */

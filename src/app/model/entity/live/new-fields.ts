@@ -1,5 +1,5 @@
 /**
- * Adds the fields that new code expects to a restored live state (decision 0110).
+ * Adds the fields that new code expects to a restored live state (decision 0078).
  *
  * Comparing the restored state with a fresh one would not show what is new. A missing key may have been deleted by a
  * tick, and a list that starts empty says nothing about its items. So we keep a *baseline*: what the old code's

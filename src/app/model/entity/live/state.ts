@@ -45,7 +45,13 @@ interface Start {
 
 /**
  * The live state of one entity. It runs ticks on the `EntityMachine`, and returns the rows of checkpoints. A tick is
- * atomic: one that fails leaves `value` as it was (decision 0097).
+ * atomic: one that fails leaves `value` as it was.
+ *
+ * Only the tick changes a live state, and only live views show it. So no reply or message depends on what a crash may
+ * rewind, except through a commit of the tick, which writes a checkpoint in the same batch.
+ *
+ * A tick works on plain objects, because proxies would slow down every read, and everything else gets a frozen copy. So
+ * each tick visits the whole state twice, however little it changes.
  */
 export class LiveState {
   /** The frozen state after the last successful tick. Null until there is one, or a checkpoint of this version. */

@@ -1,5 +1,5 @@
 /**
- * Stores an outbox that is too large for its entity's snapshots (decision 0050). A few pending messages are part of
+ * Stores an outbox that is too large for its entity's snapshots. A few pending messages are part of
  * each snapshot, which needs no extra rows. Further messages go into overflow rows, which are written with the commit
  * that sends them, and shrink with each commit that settles one.
  */

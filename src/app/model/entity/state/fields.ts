@@ -1,4 +1,4 @@
-/** The fields of an entity's state, by which a deploy tells that stored states no longer fit the code (decision 0110). */
+/** The fields of an entity's state, by which a deploy tells that stored states no longer fit the code (decision 0078). */
 import { isRecord } from '../values/equality.js'
 import { cloneValue } from '../values/values.js'
 

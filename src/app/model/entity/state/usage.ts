@@ -1,4 +1,4 @@
-/** How much of its size limits an entity uses. Operators are warned of one that passes half of a limit (decision 0089). */
+/** How much of its size limits an entity uses. Operators are warned of one that passes half of a limit. */
 
 /** The most entities of a shard that get each kind of warning. The warnings are stored with failures, and must leave room for those. */
 export const WARNED_ENTITIES_MAX = 100

@@ -13,9 +13,11 @@ interface NameFormat {
 
 /**
  * Returns what stands for a name that is too long, or has a separator or half a character: `price #2` becomes
- * `price %232#HASH`. The hash tells it from other escaped names, and the separator from all plain ones (decision 0265).
+ * `price %232#HASH`. The hash tells it from other escaped names, and the separator from all plain ones.
  *
  * Journals, ids and idempotency keys depend on the result, so it must never change between releases.
+ *
+ * Ids are not treated like this, because every short string is already a valid id, and access rules read ids.
  */
 export function escapedName(name: string, { separator, lengthMax, prefix = '' }: NameFormat): string {
   const suffix = separator + hash('sha256', JSON.stringify([prefix, name])).slice(0, HASH_LENGTH)

@@ -1,4 +1,4 @@
-/** How durable and live views are declared and called. Every path goes through this file (decision 0126). */
+/** How durable and live views are declared and called. Every path goes through this file (decision 0094). */
 import { formatArgument, invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { Schema } from '../../../../common/base/schema.js'

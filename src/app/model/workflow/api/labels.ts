@@ -1,6 +1,10 @@
 /**
- * Validates, formats and parses labels: the names and values, fixed at its start, by which a run can be found (decision
- * 0138).
+ * Validates, formats and parses labels: the names and values, fixed at its start, by which a run can be found.
+ *
+ * Runs are written often and searched rarely, so each shard indexes its own labels. A shared index would make every
+ * start a two-phase commit. Because labels never change, they are no part of a replay, and a bulk repair cannot select
+ * a run that has since left its filter. A search scans each shard, and one for several labels costs as much as the
+ * rarest.
  */
 
 import { invalidArgument } from '../../../../common/base/arguments.js'

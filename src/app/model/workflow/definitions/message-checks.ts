@@ -1,7 +1,11 @@
 /**
- * Checks what an entity or a consumer sends to a run against the run's fixed limits (decision 0397). These senders get no
+ * Checks what an entity or a consumer sends to a run against the run's fixed limits. These senders get no
  * reply, so a message that the run must refuse would become a dead letter after its sender has committed. A workflow needs
  * none of this, because such a message fails its step.
+ *
+ * Schemas stay with the receiver, because the sender's code may be older. The run's owner could store a large input
+ * apart, as a caller does, but that would only raise the limit to the size of a commit. A stub without the workflow's
+ * schema or steps measures too little.
  */
 
 import { expectNoExtraArguments, invalidArgument, ONE_VALUE } from '../../../../common/base/arguments.js'

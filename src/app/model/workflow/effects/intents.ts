@@ -1,5 +1,5 @@
 /**
- * Lets a run find out for certain whether a step of `ctx.transaction` has committed (decision 0093). This is the side
+ * Lets a run find out for certain whether a step of `ctx.transaction` has committed (decision 0083). This is the side
  * of the host that owns the run; a worker runs the transaction.
  *
  * A transaction step has an intent row exactly while it is running. So by the time that the step is in doubt, nothing

@@ -1,11 +1,14 @@
 /**
- * Decides whose chunks belong to a run's output (decision 0092). A step's handler may be called several times, because of
+ * Decides whose chunks belong to a run's output. A step's handler may be called several times, because of
  * retries and failovers, and readers must not get a mixture of those calls.
  *
  * The chunks are rows beside the run's log. The state only names each step's writer.
  *
  * Invariant: if a step has a result, then its output since its last reset is all that the handler with that result has
  * written, and nothing else.
+ *
+ * A commit for each token would cost many times the token's size. A child's output is a stream of its own, to which the
+ * parent's links, so that a large map cannot flood one stream, and no chunk is stored once per level.
  */
 import { HandlerContext } from '../../entity/context.js'
 import type { RunContext } from '../reducers/context.js'

@@ -1,10 +1,13 @@
 /**
- * Lets `instanceof` recognize an error that was stored, and then rebuilt in another process (decision 0124).
+ * Lets `instanceof` recognize an error that was stored, and then rebuilt in another process.
  *
  * Only the names of the error's classes are stored, such as `['CardError', 'PaymentError']`. A rebuilt error gets the
  * prototype of the nearest class that this file knows. A user's class cannot be looked up by its name, so this file
  * installs `Error[Symbol.hasInstance]`, which every subclass inherits. For `error instanceof PaymentError`, that hook
  * compares the names of `PaymentError` and its superclasses with the end of the stored list.
+ *
+ * A list of classes in the workflow's options would avoid the hook, but a class that is missing from it would be a
+ * silent mistake. Two classes whose chains of names are equal cannot be told apart.
  */
 
 import { HoldfastError } from '../../../../common/base/errors.js'

@@ -1,5 +1,5 @@
 /**
- * Marks the limits of new runs and steps with the deploy whose code has chosen their numbers (decision 0411). The process
+ * Marks the limits of new runs and steps with the deploy whose code has chosen their numbers (decision 0090). The process
  * that has run that code does so, because the run's owner may have another release.
  */
 

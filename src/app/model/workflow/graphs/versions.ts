@@ -1,5 +1,5 @@
 /**
- * Keeps the children of a run on the code that the run started with (decision 0063).
+ * Keeps the children of a run on the code that the run started with (decision 0186).
  *
  * A child's graph is built when the child starts, possibly many deploys after its parent's. So the parent sends *pins*:
  * the version of the child's workflow, and the newest versions of all tasks and workflows at the time when the root run

@@ -1,6 +1,6 @@
 /**
  * Measures the time that counts toward `cleanupTimeout`, so that a queue or a pause does not cost a run its cleanup
- * (decision 0390).
+ * (decision 0120).
  *
  * A run cannot tell whether a step that is 'running' still waits for a slot. So the clock stands still while any work is under
  * way. When an attempt ends, its worker reports how long its code has run, and that time is counted afterwards.

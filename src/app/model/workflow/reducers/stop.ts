@@ -1,10 +1,10 @@
 /**
- * Stops a run that fails or is cancelled (decision 0063). It first waits until none of its *forward* steps, the
+ * Stops a run that fails or is cancelled (decision 0120). It first waits until none of its *forward* steps, the
  * ordinary ones, is running, so that a refund cannot overtake its charge. It then runs its compensations. They run one
  * at a time, starting with the last step's.
  *
- * A child that is stuck in its own compensations holds back only the compensations of the step that started it
- * (decision 0063). The others overtake those. A compensation is *untouched* until it is started or left to an operator.
+ * A child that is stuck in its own compensations holds back only the compensations of the step that started it.
+ * The others overtake those. A compensation is *untouched* until it is started or left to an operator.
  */
 
 import { allSteps, isFunctionRun, mainStepOf, type RunState, type Stop, setRunStatus, undoneBy } from '../state/run.js'

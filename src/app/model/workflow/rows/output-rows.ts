@@ -1,5 +1,5 @@
 /**
- * The stored form of a run's output (decision 0092). An event of the stream is a chunk, a reset, or a link to the
+ * The stored form of a run's output. An event of the stream is a chunk, a reset, or a link to the
  * stream of a child run.
  *
  * A *segment* is one event, or several consecutive chunks of one handler. A row holds consecutive segments. Its key

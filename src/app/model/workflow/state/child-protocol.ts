@@ -1,5 +1,5 @@
 /**
- * The messages between a child run and its parent, which can be any entity (decision 0063).
+ * The messages between a child run and its parent, which can be any entity (decision 0120).
  *
  * The parent sends `startChild`, and possibly `cancel` or `terminate`. The commit that finishes the child sends the
  * command `childEnded` to the parent. If the child cannot tell whether that message has arrived, it sends it again. So

@@ -1,5 +1,5 @@
 /**
- * Decides when work that waits for one limit gives back the permits that it has of its others (decision 0410).
+ * Decides when work that waits for one limit gives back the permits that it has of its others (decision 0090).
  *
  * Work *gives way* if a waiter for one of those permits is more urgent, or does not need the awaited limit. It keeps its
  * place in the queue of that limit, and once it is granted, *returns* to the others. For example, an export holds a start

@@ -1,5 +1,5 @@
 /**
- * Says why a run is stuck, and lets a parent know that about its open children (decision 0063).
+ * Says why a run is stuck, and lets a parent know that about its open children.
  *
  * A child reports its whole condition whenever that changes, so only the last report matters. A parent passes the cause
  * on in its own report, and so every ancestor names the descendant that needs the repair.

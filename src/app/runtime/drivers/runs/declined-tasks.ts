@@ -13,7 +13,7 @@ interface Group {
 }
 
 /**
- * The tasks of one queue that some workers have declined, while they wait for a slot at another (decision 0185). They are
+ * The tasks of one queue that some workers have declined, while they wait for a slot at another (decision 0188). They are
  * grouped by who has declined them, so that no operation has to scan the tasks.
  */
 export class DeclinedTasks {

@@ -1,9 +1,13 @@
 /**
- * The owner's side of a run's output (decision 0092).
+ * The owner's side of a run's output.
  *
  * A worker sends numbered batches of chunks, and repeats each until it is stored. An attempt becomes its step's writer
  * with its first batch, through a commit of the run. The stream also has events that come from the run's commits, such
  * as a reset.
+ *
+ * Batches join the shard's next write, so the fence covers them. Readers long-poll the owner, and nothing is queued for
+ * a slow one. So reading needs a host, and wakes a sleeping app. After a worker is lost, the reset comes only with the
+ * replacement's first chunk or result.
  */
 
 import { type Outcome, rejectionOutcome } from '../../../model/entity/calls/outcome.js'

@@ -28,7 +28,7 @@ interface Attempt {
 
 /**
  * Finds out whether a `ctx.transaction` step has committed, when its attempt has ended without a result, as in a crash
- * of its worker (decision 0093).
+ * of its worker (decision 0083).
  *
  * The step's transaction commits only while the run keeps an intent row, and it writes a result row. The run deletes
  * the intent row when the attempt ends. From then on nothing can commit, so the result row exists exactly if the

@@ -235,7 +235,7 @@ export class ShardIndexes {
   /**
    * Has a complete index rebuilt once a refresh finds that it differs from the migrated states. Readers would otherwise get
    * some prices in euros and others in cents. Marking only this shard as incomplete would not do, because it may finish
-   * before the next one begins (decision 0110).
+   * before the next one begins (decision 0135).
    */
   #onMigratedEntries(index: RegisteredIndex): void {
     const { ready, refreshFrom } = this.progress

@@ -50,7 +50,7 @@ interface Poll {
   idleAtDrops: number | null
 }
 
-/** Answers long polls from the feeds of one entity. A poll stands for many watchers, and gets one reply (decision 0127). */
+/** Answers long polls from the feeds of one entity. A poll stands for many watchers, and gets one reply (decision 0094). */
 export class ViewWatchers {
   readonly feeds: FeedTable
   readonly #entity: WatchedEntity

@@ -1,5 +1,5 @@
 /**
- * Deletes a consumer (decision 0140).
+ * Deletes a consumer.
  *
  * First, one write replaces its registration with a marker row. From then on, the entity type no longer keeps old
  * commits for it. Then its rows are purged, and the marker last. The name cannot be registered again while the marker

@@ -1,10 +1,13 @@
 /**
- * Reads the states of entities for a consumer that wants them with its commits (decision 0140). They are computed from
+ * Reads the states of entities for a consumer that wants them with its commits. They are computed from
  * the snapshots in the entities' logs and the deltas of later commits, so this needs neither a host nor user code.
  *
  * A consumer's *position* in a shard is the store version up to which it has handled the commits. Cleanup shortens a
  * log only up to a snapshot that all consumers have passed, unless one is behind by more than its `retentionHold`. So
  * the state at the position, and at every later commit, can normally be read. If not, the commit is reported as missed.
+ *
+ * No version of the store stays pinned, and the source's owners do no extra work. In exchange, each commit costs the
+ * consumer time in proportion to the state, and a partition delivers no commit before all its initial states.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'

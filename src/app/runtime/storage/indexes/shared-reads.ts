@@ -1,6 +1,6 @@
 /**
  * Besides its entries, a read of an index needs a current version, and the number of shards that are complete at that
- * version. Neither depends on the query, so the reads of one client share those requests (decision 0199).
+ * version. Neither depends on the query, so the reads of one client share those requests.
  */
 import type { Holdfast } from '../../../../client/types.js'
 import { NO_VERSION, type Version } from '../../../../common/base/ids.js'

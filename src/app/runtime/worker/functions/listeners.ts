@@ -4,7 +4,7 @@ import { listenerKeyOf } from '../../../model/workflow/reducers/inbox.js'
 import type { HandlerSpec } from './handlers.js'
 
 /**
- * Keeps a run's listeners in line with the handlers of its function (decision 0183).
+ * Keeps a run's listeners in line with the handlers of its function (decision 0188).
  *
  * A handler is code: the function sets it with `ctx.onSignal` or `ctx.onUpdate`. A listener is stored: it is the run's
  * wait for one signal on behalf of a handler. So a handler for `add` gets the listener `add`, which ends with the first

@@ -5,7 +5,7 @@ const FLOOD = { share: 3 / 4, refusals: 100 }
 
 /**
  * How much of its round a workflow function has used. Refused updates fill the journal too, but their senders must not
- * be able to stop the run (decision 0183).
+ * be able to stop the run (decision 0188).
  */
 export class RoundUsage {
   steps = 0

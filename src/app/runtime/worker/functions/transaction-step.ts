@@ -1,8 +1,10 @@
 /**
- * The worker's side of `ctx.transaction`, a step whose writes commit at most once (decision 0093).
+ * The worker's side of `ctx.transaction`, a step whose writes commit at most once (decision 0083).
  *
  * The transaction commits only if the intent row exists. From its result row, a later attempt, or the run itself,
  * learns that it has committed.
+ *
+ * The keys of both rows contain the run's start time and the step's number, neither of which is reused.
  */
 import { outsideTransaction } from '../../../../client/transactions/callback-scope.js'
 import type { Transaction } from '../../../../client/transactions/types.js'

@@ -5,7 +5,7 @@ import type { HostLoad } from '../../../../app/runtime/base/load.js'
 const KIB_OF = { connection: 56, watch: 20, watcher: 40 }
 
 /**
- * Adds the limits of a host's gateway and memory to the fullness that its app reports (decision 0281).
+ * Adds the limits of a host's gateway and memory to the fullness that its app reports (decision 0061).
  *
  * The room for browsers is what they take, plus the memory that is still free. So a host is full when its memory runs out,
  * whatever has used it, but an app that is large by itself is not given more hosts for a few browsers.

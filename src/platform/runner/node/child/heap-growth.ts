@@ -1,5 +1,5 @@
 /**
- * Makes a host collect garbage sooner as its memory runs short (decision 0301). V8 does not know the host's limit, and
+ * Makes a host collect garbage sooner as its memory runs short (decision 0270). V8 does not know the host's limit, and
  * `--max-old-space-size` cannot tell it, because a spare starts before it has an app.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
