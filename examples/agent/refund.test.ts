@@ -9,7 +9,7 @@ afterEach(() => vi.restoreAllMocks())
 it('refunds once after an approval, although its host crashes while it waits', async () => {
   const cluster = simulate({ seed: 1, nodes: 1 })
   // The simulated cluster runs on virtual time, so the model must not use real timers.
-  vi.spyOn(model, 'pause').mockImplementation(() => cluster.clock.sleep(20))
+  vi.spyOn(model, 'pause').mockImplementation(() => cluster.clock.sleep('20ms'))
   const refund = vi.spyOn(tools, 'refund')
 
   await cluster.run(async () => {

@@ -8,7 +8,7 @@ export const ANTE = 5
 export const TURN_MS = 20_000
 export const BREAK_MS = 3_000
 /** A player who is alone has no turn to miss, so without this limit a closed page would keep its seat. */
-const ALONE_MS = 600_000
+const ALONE_TIMEOUT = '10m'
 
 export interface TableState {
   /** A player without a hand has folded, or waits for the next round. */
@@ -85,7 +85,7 @@ export const Table = entity(
         if (ctx.caller !== `wallet/${player}`) throw new RejectedError('WALLETS_ONLY')
         if (seats.length === SEATS || seats.some((seat) => seat.player === player)) throw new RejectedError('NO_SEAT')
         ctx.emit('sat', { player, chips })
-        if (ctx.state.seats.length === 1) ctx.setTimer('alone', ALONE_MS)
+        if (ctx.state.seats.length === 1) ctx.setTimer('alone', ALONE_TIMEOUT)
         if (ctx.state.seats.length === 2) {
           ctx.cancelTimer('alone')
           ctx.setTimer('deal', BREAK_MS)
@@ -124,7 +124,7 @@ export const Table = entity(
       deal(ctx) {
         for (const seat of ctx.state.seats.filter(({ chips }) => chips < ANTE)) cashOut(ctx, seat)
         const { seats, round } = ctx.state
-        if (seats.length === 1) ctx.setTimer('alone', ALONE_MS)
+        if (seats.length === 1) ctx.setTimer('alone', ALONE_TIMEOUT)
         if (seats.length < 2) return
         // Randomness is fine here: this runs once, and only its events are replayed.
         const deck = shuffled()

@@ -66,7 +66,7 @@ async function openApp(cluster: ReturnType<typeof simulate>) {
 
 async function inSimulation(test: (world: Awaited<ReturnType<typeof openApp>>) => Promise<void>): Promise<void> {
   const cluster = simulate({ seed: 1, nodes: 1 })
-  vi.spyOn(pace, 'word').mockImplementation(() => cluster.clock.sleep(100))
+  vi.spyOn(pace, 'word').mockImplementation(() => cluster.clock.sleep('100ms'))
   await cluster.run(async () => test(await openApp(cluster)), { timeout: '10m' })
   await cluster.verify()
 }

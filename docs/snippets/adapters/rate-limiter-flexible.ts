@@ -4,7 +4,7 @@ import { RateLimiterHoldfast } from 'holdfast/rate-limiter-flexible'
 import { RateLimiterRes } from 'rate-limiter-flexible'
 
 export function limitLogins(db: Holdfast) {
-  const limits = { points: 5, duration: 60, blockDuration: 600 }
+  const limits = { points: 5, duration: 60, blockDuration: 600 } // rate-limiter-flexible takes seconds
   const logins = new RateLimiterHoldfast({ storeClient: db, keyPrefix: 'login', ...limits })
 
   return async function secondsToWait(address: string): Promise<number> {

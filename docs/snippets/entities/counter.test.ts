@@ -13,7 +13,7 @@ it('adds only positive numbers', () => {
 it('expires after a minute', () => {
   const counter = testEntity(NewCounter)
   expect(counter.call.add(2)).toBe(2)
-  counter.advance(60_000)
+  counter.advance('1m')
   expect(counter.state).toEqual({ count: 0, record: 2 })
 })
 

@@ -12,7 +12,7 @@ it('frees the seat, and refunds only a card that was charged', async () => {
     await expect(app.invoke(shop.booking, 99_000)).rejects.toThrow('card declined')
 
     const run = await app.start(shop.booking, 500)
-    while (shop.bank.charges.size === 0) await cluster.clock.sleep(100)
+    while (shop.bank.charges.size === 0) await cluster.clock.sleep('100ms')
     await run.cancel()
     await expect(run.result()).rejects.toMatchObject({ code: 'CANCELLED' })
 

@@ -5,7 +5,7 @@ import { answer, model, revise } from './limits.js'
 
 it("answers a small tenant at once, despite another's backlog", async () => {
   const cluster = simulate({ seed: 1, nodes: 1 })
-  vi.spyOn(model, 'complete').mockImplementation((prompt) => cluster.clock.sleep(1_000).then(() => prompt))
+  vi.spyOn(model, 'complete').mockImplementation((prompt) => cluster.clock.sleep('1s').then(() => prompt))
   await cluster.run(async () => {
     const app = await cluster.host({ name: 'assistant', modules: [assistant] })
     for (let count = 0; count < 20; count++) await app.start(answer, 'backlog', { fairnessKey: 'acme' })
@@ -17,7 +17,7 @@ it("answers a small tenant at once, despite another's backlog", async () => {
 
 it('revises a document one run at a time', async () => {
   const cluster = simulate({ seed: 1, nodes: 1 })
-  vi.spyOn(model, 'complete').mockImplementation((prompt) => cluster.clock.sleep(1_000).then(() => prompt))
+  vi.spyOn(model, 'complete').mockImplementation((prompt) => cluster.clock.sleep('1s').then(() => prompt))
   await cluster.run(async () => {
     const app = await cluster.host({ name: 'assistant', modules: [assistant] })
     await app.start(revise, 'plan')

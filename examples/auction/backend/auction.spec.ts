@@ -13,7 +13,7 @@ function wonByAnn() {
   const lamp = testEntity(Auction)
   lamp.call.open('Lamp', 60)
   lamp.as(ANN).bid(5)
-  lamp.advance(60_000)
+  lamp.advance('1m')
   return lamp
 }
 
@@ -67,7 +67,7 @@ describe('a payment', { timeout: 60_000 }, () => {
     withAuction('a@acme', async (app, cluster) => {
       const charge = vi.spyOn(provider, 'charge').mockRejectedValueOnce(new Error('the answer was lost'))
       const run = await app.start(payment, { auction: 'a@acme', card: 'test-valid', price: 5 })
-      while (charge.mock.calls.length === 0) await cluster.clock.sleep(10)
+      while (charge.mock.calls.length === 0) await cluster.clock.sleep('10ms')
       await run.cancel()
       await expect(run.result()).rejects.toThrow('CANCELLED')
       expect(await app.entity(Auction, 'a@acme').query('page')).toMatchObject({ status: 'paid' })
