@@ -1,3 +1,8 @@
+/**
+ * A full disk has no free block. On a file system that overwrites in place (ext4, xfs), a node can still serve reads
+ * and deletes. On a copy-on-write file system (btrfs, zfs) it exits. The tests use ext4. A node that is started on a
+ * full disk exits with `DISK_FULL`, which is not a violation.
+ */
 import { execFile } from 'node:child_process'
 import { rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'

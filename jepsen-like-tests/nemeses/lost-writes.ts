@@ -1,3 +1,8 @@
+/**
+ * `eio-lost` reproduces a failed writeback on Linux: one fsync fails, later ones succeed, and reads return data from
+ * the page cache that never reached the disk. The node must exit at the first failure, and must not assume after its
+ * restart that what it reads is durable. In half of the cases the page cache is dropped before the restart.
+ */
 import { join } from 'node:path'
 import { LossyDisk, whyNoLossyDisks } from '../faults/lossy-disk.js'
 import { expectedErrors } from './expected-errors.js'

@@ -1,3 +1,8 @@
+/**
+ * Delays also reorder messages. TCP preserves order within a connection, but nodes use separate connections for
+ * heartbeats and votes, appends, and snapshots. Each connection and direction has its own delay, which changes several
+ * times a second. Only the simulator reorders or duplicates messages within a connection.
+ */
 import { between } from '../runner/random.js'
 
 const CHANGE_INTERVAL_MS = { from: 50, to: 400 }

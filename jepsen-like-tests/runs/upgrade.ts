@@ -1,3 +1,16 @@
+/**
+ * The old build creates a cluster of three nodes. A client of each build runs the `register`, `batch` and `scan`
+ * workloads, and increments counter entities on a host of the same build. Meanwhile:
+ *
+ * 1. The nodes are upgraded one by one, rolled back, and upgraded again. Each restarted node becomes the leader of the
+ *    meta range and of a newly split range, so that each build applies the other's entries. A node of each build
+ *    discards its data and receives snapshots from the other build.
+ * 2. `holdfast node finalize-upgrade` must fail while a node runs the old build.
+ * 3. After finalizing, the old build must fail to start, both on a killed node and on a gracefully stopped one. The new
+ *    build must then resume with the same replicas.
+ *
+ * No call may fail, the history must be linearizable, and each increment must count exactly once.
+ */
 import { HistoryRecorder } from '../clients/history.js'
 import { type Build, THIS_BUILD } from '../cluster/builds.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'

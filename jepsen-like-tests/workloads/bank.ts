@@ -1,3 +1,7 @@
+/**
+ * Transfers are transactions, or batches of increments. Audits read by a scan or by gets, in a transaction, in a
+ * snapshot or as one plain call. Every audit must see the initial total.
+ */
 import type { CallOptions, Entry, Holdfast, Reader } from '../../src/client/index.js'
 import { pick, shuffled } from '../runner/random.js'
 import { ClientLoops } from './client-loops.js'

@@ -1,3 +1,10 @@
+/**
+ * Transactions read up to four lists and append to some, beside plain gets. No append may be lost, repeated or partial.
+ *
+ * `findListAnomaly` in test/histories looks for cycles. The final lists give the order of all writes, and so the
+ * write-write, write-read and read-write dependencies. With real-time edges added, a cycle disproves strict
+ * serializability. The reads of failed attempts count too. Clients abort some calls at a random step of the commit.
+ */
 import type { Holdfast } from '../../src/client/index.js'
 import { findListAnomaly, type ListTransaction } from '../../test/histories/list-append.js'
 import type { TransactionAttempt } from '../clients/history.js'

@@ -1,3 +1,7 @@
+/**
+ * Splits keys apart, writes them and deletes them, on nodes that keep history for 4 s. Their ranges must merge, no
+ * write may be lost, and no deleted row may return.
+ */
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
 import { ClientLoops } from './client-loops.js'
 import { RecordingClient } from './recording-client.js'

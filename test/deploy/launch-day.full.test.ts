@@ -1,5 +1,12 @@
 // A ticket sale on the machines of docs/guides/production.md gets three times the visitors that it can serve. Meanwhile its
 // provider slows down, a mailing runs, a patch is deployed, and a machine loses power for good.
+//
+// The app has the default settings, and its capacity is measured first. The app must recover by itself, sell no seat
+// twice, and agree with the provider's own ledger. The console must name the overload and the lost machine, and the
+// alerts also the slow task.
+//
+// The test is scaled down in two ways. A login takes 50 ms of CPU, so the hosts are overloaded and the store is not.
+// And the alerts do not wait for minutes before they fire.
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,5 +1,18 @@
 // Takes the shop through its life in production, on the built image and the Compose file, with commands that it reads
 // from the guides. Each test continues where the one before it ended.
+//
+// The cluster has TLS and roles, and the image is built on Debian 12 with the Node.js that runs the test. The steps
+// are:
+//
+// 1. `holdfast new`, a deploy, and a purchase in Chromium.
+// 2. A deploy and a rollback under load, without a failed request.
+// 3. A dead runner, and its alert in a real Prometheus.
+// 4. A staging copy with pending charges, which never calls production's provider.
+// 5. The loss of everything except the encrypted backups and the keys, and a restore. Four orders repeat their charges,
+//    and a provider that honours idempotency keys still charges each once.
+// 6. One customer brought back from a backup, and one erased.
+//
+// The other templates are deployed and used in Chromium too.
 import { appendFileSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

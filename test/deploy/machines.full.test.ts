@@ -1,5 +1,11 @@
 // Follows docs/guides/production.md on machines with real systemd, and then breaks their network while visitors use the
 // app. The tests are independent of each other, so `-t` can select any of them.
+//
+// Five Debian machines boot under `systemd-nspawn`, each in its own network namespace. The test runs the page's
+// commands on the packed packages, with Debian's HAProxy and Certbot, behind firewalls that open only the page's ports.
+// Pebble stands in for Let's Encrypt, and downloads happen once, on the disk from which all machines start. The test
+// then injects faults under visitors' commands, sockets and workflows, and checks every answer against a model, which
+// must also catch a planted bug.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { allPacketsOf, FAULTS, type Fault, ROLLING_REBOOT, visitDuring } from './machines/faults.js'
 import { canBootMachines } from './machines/rack.js'

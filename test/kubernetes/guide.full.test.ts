@@ -1,5 +1,15 @@
 // Follows the guide to Kubernetes in a real cluster, and disturbs the result under traffic. Each test continues where the
 // one before it ended. docs/internals/deployment-tests.md says how to repeat a single one.
+//
+// The cluster is a real Kubernetes of one machine, with containerd, CoreDNS, local volumes and the Pod Security level
+// `restricted`. It runs in namespaces of its own, without a link to any other network. Traefik is the ingress
+// controller, and rclone stands in for S3.
+//
+// The test upgrades and scales the nodes and the runners, evicts every pod, and replaces a volume, while five callers
+// each make two calls a second. For each step it prints how many calls have failed. It fails unless service resumes and
+// every call has counted exactly once. A failed call is repeated under its idempotency key, and does not fail the test,
+// because a busy machine causes timeouts. A caller pauses while 20 of its calls are open. The upgrade only changes the
+// image's tag.
 import {
   appendFileSync,
   cpSync,

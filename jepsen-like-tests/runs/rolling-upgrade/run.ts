@@ -1,3 +1,11 @@
+/**
+ * Upgrades three nodes, two runners and two self-managed hosts, over TLS. The made-up next version has a new field in
+ * requests and a new form of stored runs. All processes go forward, back and forward again, and then the test deploys,
+ * finalizes and rolls back. Meanwhile callers keep runs open, a consumer adds up deposits, and pages of the old version
+ * watch a list. A few hundred jobs wait under two limits that other jobs share, an ordered queue grows, and a run
+ * continues as new. No call or watch may fail, no watch may go back, no limit may be exceeded, and all counts must be
+ * exact.
+ */
 import assert from 'node:assert/strict'
 import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,3 +1,11 @@
+/**
+ * Upgrades from the previous release, on a cluster with TLS. The old build runs one project both as a deployed app and
+ * on self-managed hosts, leaves every kind of work open (`open-work.ts`), and takes a full and an incremental backup.
+ * The nodes are replaced one by one, then the runner and the host, and no call may fail. The old release must keep
+ * serving without a deploy, and again after finalizing and a rollback. Then changed code is deployed. Keys, tables,
+ * buckets, entities and indexes must be intact, and all open runs must finish. The same must hold after the new build
+ * has restored the old backups, both as they were and after it has extended them.
+ */
 import assert from 'node:assert/strict'
 import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

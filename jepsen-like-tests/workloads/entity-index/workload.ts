@@ -1,3 +1,12 @@
+/**
+ * This workload moves and deletes entities while it reads pages of their indexes. It runs two host processes, and
+ * replaces one every few seconds with a release that adds, changes or removes an index, or rolls back. The old host
+ * kills itself between the two phases of a commit. After each deploy, an index is split.
+ *
+ * A page counts as a read of every entity, so the linearizability check finds an entry that is stale or missing. Each
+ * page must also be ordered, list an entity once, and show only values that existed together. At the end, `checkApp`
+ * compares the stored entries with the states.
+ */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { type App, createApp } from '../../../src/app/index.js'

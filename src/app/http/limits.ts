@@ -3,7 +3,11 @@ const MiB = 1024 * KiB
 
 /**
  * The resident memory of a watch. It has up to 19 KiB of live objects, on its server and on its entity's host together,
- * and the heap grows to twice its live objects before it is collected.
+ * and the heap grows to twice its live objects before it is collected. As measured, a watch has 9 to 12 KiB on its
+ * server and up to 6 KiB on the host.
+ *
+ * For comparison, the live heap of a socket is 16 KiB. A live view takes 16 KiB on the server and 8 KiB on the host, an
+ * event stream with its connection 25 and 6 KiB, and a list of its own 38 KiB in all.
  */
 export const WATCH_BYTES = 38 * KiB
 

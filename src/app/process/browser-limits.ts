@@ -2,6 +2,10 @@
  * Derives the limits on connected browsers from the clients' share of a real host's memory (decision 0130). The share
  * pays for `reservedWatches`. Browsers are most of what many apps hold, so further watches may borrow memory while it
  * is free.
+ *
+ * The loan is covered by the room that the shares leave for garbage. As a deployed host fills up, it lets its heap grow
+ * less between collections, and so trades CPU time for memory. In a self-managed host, `node --max-old-space-size` has
+ * that effect.
  */
 import { type GatewayLimits, gatewayLimits, WATCH_BYTES } from '../http/limits.js'
 import type { AppLimits } from '../model/entity/limits.js'

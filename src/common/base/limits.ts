@@ -53,7 +53,8 @@ const defaults = {
   coldReadKeyBytesMax: 32 * MiB,
   /**
    * A leader splits its range above this size on disk (compressed, including retained versions). Load-based splits also
-   * count as hits of this limit.
+   * count as hits of this limit. The estimate leaves out the node's most recent writes, which are not in LevelDB's
+   * tables yet.
    */
   splitBytes: 64 * MiB,
   /** How long a leader samples request keys before it splits its range by load. */

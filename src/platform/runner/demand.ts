@@ -14,13 +14,16 @@ const STAY_AWAKE_MS = 120_000
 const UNUSED_MS = 2_000
 /** The longest that a stopping host waits for its tasks. */
 export const GRACE_MS_MAX = 15 * 60_000
+/** An app gets one more host once the utilization of its event loops has been above this for `OVERLOAD_MS`. */
 export const UTILIZATION_TARGET = 0.7
 /** A host should have room for the browsers of another that fails. */
 export const FULLNESS_TARGET = 0.5
 /** The queued tasks of hosts whose event loops are less busy than this wait for slots or memory, and not for a core. */
 const CPU_BOUND_UTILIZATION = 0.5
 const OVERLOAD_MS = 10_000
+/** The number of hosts at most doubles in this time. */
 const SCALE_OUT_INTERVAL_MS = 5_000
+/** The number of hosts falls by one each time that there has been a surplus for this long. */
 const SURPLUS_MS = 60_000
 
 /** The state of an app that may run. Times are cluster times. */

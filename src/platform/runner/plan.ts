@@ -5,6 +5,10 @@ import { backlogOf, hasLongTask, isIdle, isUnused, type Situation } from './dema
 
 /** An exit after this long is not part of a crash loop. */
 const HEALTHY_MS = 60_000
+/**
+ * The wait before the next host of a crash loop starts. The count of crashes is in the plan, so it survives the scaler.
+ * A new generation resets it, as does a minute without a crash.
+ */
 const CRASH_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 const CRASH_RUNNERS_MAX = 16
 const LOST_HOSTS_MAX = 64

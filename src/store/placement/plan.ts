@@ -10,7 +10,10 @@ import {
   spread,
 } from './replica-rules.js'
 
-/** The limits on moves match the number of snapshots that a node receives and sends concurrently. */
+/**
+ * The limits on moves match the number of snapshots that a node receives and sends concurrently. The limit on leader
+ * operations lets the allocator transfer about 16 leaderships a second.
+ */
 export const CONCURRENCY_LIMITS: ConcurrencyLimits = { movesIn: 2, movesOut: 4, leaderOperations: 16 }
 /** The maximum number of operations in a preview. */
 const PLANNED_MAX = 1_000

@@ -1,4 +1,18 @@
-/** The hosts of a cluster, and all that happens to them which should only delay work. */
+/**
+ * The hosts of a cluster, and all that happens to them which should only delay work.
+ *
+ * - A backlog of other runs takes all slots of the functions or of the tasks, or all permits of a limit, for about 20
+ *   s.
+ * - A dead backlog has tasks that never get a worker. They share a limit with the scenarios, and do not fit into the
+ *   host's memory.
+ * - The host that executes functions and tasks shuts down, or the app is paused, for about 20 s.
+ * - A takeover, a deploy or a new host moves shards and jobs gracefully, both during those disturbances and between
+ *   them.
+ * - A small host has one to three slots for each task, a slow network, and tiny budgets for memory, alarms, reports and
+ *   commits.
+ *
+ * No process crashes, because a crash may also repeat an attempt.
+ */
 import type { App } from '../../../src/app/index.js'
 import type { AppLimitName } from '../../../src/app/model/entity/limits.js'
 import { pauseApp, resumeApp } from '../../../src/platform/deploy/pause.js'

@@ -1,6 +1,15 @@
 /**
- * Runs the same scenarios on two clusters, one calm and one disturbed, and compares what a user can see. The calm run is the
- * oracle, so nothing here needs to know the right answer.
+ * Runs the same scenarios on two clusters, one calm and one disturbed, and compares what a user can see. The calm run
+ * is the oracle, so nothing here needs to know the right answer.
+ *
+ * The comparison covers the status, result, error, published values, each call of a step's body, compensations,
+ * warnings, replies, unread signals and an operator's retries. On both clusters, a concurrency limit and a rate are
+ * also checked whenever the body of a step begins.
+ *
+ * The programs are the random functions and graphs of the other simulations, and the guides' recipes. A random function
+ * is first rewritten so that its steps do not race each other. The script ties signals, updates and cancels to what the
+ * run has reached: its start, a wait, a step's body, a queued task, or six seconds after a deadline. So a delay alone
+ * cannot change the right answer.
  */
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'

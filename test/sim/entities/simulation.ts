@@ -1,3 +1,23 @@
+/**
+ * Simulates accounts that pay each other through messages, along with timers, watchers, handlers that throw, and a
+ * register. Nodes fail and ranges split, while hosts crash, pause, are partitioned, join and leave. Deploys change the
+ * reducers, with or without a higher version, and start with a canary that is removed.
+ *
+ * Afterwards, everything that callers and watchers observed is compared with everything that the store applied,
+ * including rows deleted since:
+ *
+ * - Entity logs have no gaps, snapshots equal the result of replaying them, and no call ran twice. Every reply and
+ *   rejection is in the log, a call that definitely failed had no effect, each caller's calls kept their order, and the
+ *   register is linearizable.
+ * - Acknowledged state never changed: each snapshot, query and past state equals a replay in which every event has the
+ *   reducer of its own release. Only a handler that succeeded raised an entity's version.
+ * - Timers fired exactly once and never early, messages arrived exactly once and in order, and the total balance is
+ *   unchanged. No timer or message stays pending, even without further calls.
+ * - Every value that a watcher received matches the view of the replayed state, event streams have no gaps, and all
+ *   watchers caught up.
+ * - No host logged an unexpected error or leaked a connection. Some seeds also wait until memory, counters and the
+ *   timer index must be empty.
+ */
 import type { AppLimitName } from '../../../src/app/model/entity/limits.js'
 import { readAppRegistry } from '../../../src/app/runtime/routing/directory.js'
 import type { Holdfast } from '../../../src/client/types.js'

@@ -1,8 +1,18 @@
 /**
- * Runs a random setup of limits without faults, through the public API, and compares its schedule with an ideal scheduler.
+ * Runs a random setup of limits without faults, through the public API, and compares its schedule with an ideal
+ * scheduler.
  *
- * No setup may exceed a limit or starve a job, and one in which each job has at most one limit must pass every check. With
- * limits that are used together, a distributed scheduler cannot be exact. Those deviations are counted, and run.ts bounds them.
+ * No setup may exceed a limit or starve a job, and one in which each job has at most one limit must pass every check.
+ * With limits that are used together, a distributed scheduler cannot be exact. Those deviations are counted, and run.ts
+ * bounds them.
+ *
+ * A setup has up to three types of job with up to two limits each, a few tenants, backlogs and single calls, on one or
+ * two hosts without faults. The ideal is a central scheduler of twenty lines, which starts a job whenever all its
+ * limits have room. Setups run twice, with their limits' names in opposite orders.
+ *
+ * If each job has only one limit, no job may wait needlessly, be overtaken by less urgent jobs, or be passed over by
+ * another tenant. With two limits, docs/guides/tasks.md lists exceptions, so at most a tenth of 50 or more setups may
+ * deviate.
  */
 import { fn, type Limit, limit, task, workflow } from '../../../src/app/index.js'
 import { hash } from '../../../src/app/model/entity/rows.js'

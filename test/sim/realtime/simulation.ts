@@ -1,3 +1,20 @@
+/**
+ * Runs the real browser client against two servers and their hosts, over sockets in memory. Pages send commands, watch
+ * views, read the output of runs, reload and vanish. Each workload in this folder checks one promise.
+ *
+ * - Odd seeds inject one fault at a time: a break of under 5 s, a slow network, or a server or host that is killed,
+ *   paused or deployed. No player may be disconnected, whoever has gone must leave in time, and idle players must cause
+ *   no commit.
+ * - Even seeds inject them all at once, with partitions and faults of the store. Commands must still run at most once
+ *   and in order, and presence handlers must alternate. Within 30 s after the last fault, every view and every set of
+ *   present callers must be exact.
+ * - In every run, a match moves coins from its live state to its score. They must add up in each version of the store
+ *   and in each tick, no page may see a score early, the loss of a crash must stay bounded, and the ticks must come to
+ *   see the last inputs.
+ * - In every run, pages also insert, move and remove posts, while their lists of them grow. Each value that a page sees
+ *   must be the start of a model's list at one version of the store. It must not go back, lose its end, or lack a
+ *   command after `sync`.
+ */
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { Fleet } from '../entities/fleet.js'
 import { Ledger } from '../entities/ledger.js'

@@ -1,4 +1,32 @@
-/** Takes an app through a random history of releases, while values enter and leave its runs by every path. */
+/**
+ * Takes an app through a random history of releases, while values enter and leave its runs by every path.
+ *
+ * A simulated team adds versions, rolls them back, and leaves out old versions for a while. Some new versions are
+ * broken: they receive starts by definition and by name, throw before their first step, and are then rolled back or
+ * fixed. Hosts are replaced one by one, and crash or pause meanwhile.
+ *
+ * Two endless subscriptions live through all releases, one of them with a round for each month. The team changes them
+ * without a new version. It adds patches, and deprecates and deletes them once the counts of open runs allow that. It
+ * also adds an optional field, and changes `onFailure` and the timeouts.
+ *
+ * Values reach a function, a graph and an `fn` by every path in `paths.ts`, often from a caller with older definitions.
+ * The starts that give a result are made both with and without an input. Each schema stamps its output with its version
+ * and a serial number, and some versions turn euros into cents. Each result names the version that has produced it.
+ *
+ * - Code gets only complete values that its own version has parsed, and inputs that were made for that version.
+ * - A caller or parent that starts a run by its definition gets a result of that definition's version. That also holds
+ *   after a rollback, for a successor, and after a retry of a failed run or of a refused child. A start that joins an
+ *   open run may meet another version.
+ * - A run's version never changes after its first turn, in any round.
+ * - Every replay and attempt gets the same values, and none is converted twice.
+ * - The steps of one month get the same answer from each patch, on every host.
+ * - A round has the options of the code that took its first turn. A changed `runTimeout` counts from that round, and an
+ *   unchanged one keeps its deadline. An added field reaches all later rounds, also through a rollback.
+ * - Every value arrives and every run finishes under the last release, without a repair of what a release has stalled.
+ *
+ * The store is one healthy node, which keeps a seed cheap. Consecutive seeds share the paths among them, and `--ci`
+ * fails if a path, a fault or a kind of release never occurs.
+ */
 import type { App } from '../../../src/app/index.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'

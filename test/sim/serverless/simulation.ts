@@ -1,3 +1,7 @@
+/**
+ * Deploys apps to simulated runners, and lets them sleep. Each scenario says what must hold in it. In all of them,
+ * every plan must respect `maxHosts` and never revive a host.
+ */
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { flood } from '../entities/overload.js'
 import { FIXED_SEEDS } from '../entities/plan.js'

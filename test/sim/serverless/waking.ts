@@ -81,7 +81,10 @@ async function leaveWork(platform: Platform, caller: Awaited<ReturnType<Platform
   return works
 }
 
-/** Work is found even if it is committed after the app has gone to sleep, by a host that the scaler does not know. */
+/**
+ * Work is found even if it is committed after the app has gone to sleep, by a host that the scaler does not know. It
+ * must be done within 70 seconds.
+ */
 export async function lateCommit(platform: Platform, model: Model): Promise<void> {
   await platform.deploy(model.program(), { minHealthyTime: 0 })
   const host = await (platform.random.chance(0.5) ? lostHost(platform) : selfManagedHost(platform, model))

@@ -1,3 +1,9 @@
+/**
+ * Checks the placement of replicas and leaders. In about one seed of five, nodes join, are drained, are decommissioned
+ * or are declared dead, and leaders receive random placement operations. Together with the simulator's own checkers,
+ * this file requires that only one range writes a key, that a replica id exists on only one node, that no move leaves
+ * fewer live voters than the replication factor, and that rebalancing terminates.
+ */
 import { describeOperation } from '../../../src/common/base/placement.js'
 import type { PlacementReport } from '../../../src/common/protocol/placement.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'

@@ -1,3 +1,21 @@
+/**
+ * Runs transactions under the store's faults, while ranges split and clients die, pause or cancel in the middle of a
+ * call. Seeds take three workloads in turn:
+ *
+ * - Registers have short histories of gets, batches and transactions with scans. A search must find a serial order that
+ *   respects real time.
+ * - Lists are appended to. As in Jepsen's Elle, the whole history must have no dependency cycle, including real-time
+ *   edges.
+ * - A bank's balances must add up in every plain read, in every snapshot, in every attempt, and at every version.
+ *
+ * The reads of failed attempts count too. In every run, watches and restored backups must equal the applied records,
+ * and all replicas must have the same locks after the same entry. Ten seconds after the last call nothing may be
+ * locked, and a transaction must then commit beside a stream of puts.
+ *
+ * Most locks last only milliseconds, so faults could miss them all. Several times in a run, the clients therefore pause
+ * between prepare and commit while a fault strikes. The run counts the commits whose locks lived through a split, a
+ * membership change, a leader change, a crash or a Raft snapshot. `--ci` fails if any of these counts is zero.
+ */
 import type { LimitValues } from '../../../src/common/base/limits.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'

@@ -22,6 +22,7 @@ import type { AppPorts } from '../base/ports.js'
 import { every } from '../base/timing.js'
 import type { Router } from '../routing/router.js'
 
+/** How often a server renews the presence leases of its responsive clients. */
 const RENEWAL_MS = 2_000
 /** Entities are renewed in this many groups, which take turns, so that no burst delays the ticks of their owners. */
 const GROUPS = 10

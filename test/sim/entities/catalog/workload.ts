@@ -1,3 +1,13 @@
+/**
+ * A catalog of items that are edited, deleted and migrated. A deploy adds a consumer with `from: 'state'`, which must
+ * get each item's state at its start, and then exactly the later changes with their states.
+ *
+ * Deploys and rollbacks also add, change and remove indexes. Ranges split among the entries, hosts crash or pause
+ * between the two phases of a commit, and some items get a value that cannot be a key. Every page and count is compared
+ * with a model that filters and sorts all items. It must match one snapshot, which has every command that was
+ * acknowledged before the read began. The stored entries must also match the model at every version at which their
+ * shard was ready. After the faults, all builds must finish, and dropped indexes must have no rows.
+ */
 import type { App } from '../../../../src/app/index.js'
 import type { Holdfast } from '../../../../src/client/types.js'
 import type { SeededRandom } from '../../../../src/testing/simulator/world/random.js'

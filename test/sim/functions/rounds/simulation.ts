@@ -1,4 +1,36 @@
-/** Runs random programs as a plain loop and as rounds, under the same events. The loop is the oracle. */
+/**
+ * Runs random programs as a plain loop and as rounds, under the same events. The loop is the oracle.
+ *
+ * The rounds call `continueAsNew` after each iteration. Both forms must have the same effects, compensations, status,
+ * result, published state, answers and unread signals. Effects are counted by idempotency key, so a cleanup that runs
+ * twice shows, and a repeated attempt does not.
+ *
+ * The programs have inline steps, tasks and children that obey or ignore their signal, sleeps, waits, handlers, races,
+ * unawaited work, compensations, and `catch` and `finally` blocks that clean up or swallow the error. Some iterations
+ * are empty, or wholly non-cancellable.
+ *
+ * Events are tied to points: steps whose bodies block at a gate, and waits without a timeout. At a point, the run gets
+ * signals, updates, `run.restart`, a cancel, its parent's cancel or its `runTimeout`, and the hosts of the rounds may
+ * crash. There are no other faults, so timing cannot change the right answer. At the last step of an iteration, the
+ * loop gets its events during that step. The rounds may instead get them after it, while the run is held in one of four
+ * ways:
+ *
+ * - The round that has ended still waits for an unawaited task.
+ * - Another run has the worker's only slot.
+ * - The worker has shut down.
+ * - The worker has taken the first turn of the next round, but is partitioned from the run's owner.
+ *
+ * `--ci` fails unless each event has met each of those four situations. The comparison allows for these intended
+ * differences:
+ *
+ * - Compensations end with their round, unless the run is stopping. So the loop's compensations of earlier iterations
+ *   are ignored.
+ * - A function that swallows its `CancelledError` gets one further round, and none after a cleanup. The loop ends there
+ *   too, and exactly then the rounds must have a warning.
+ * - A restart reaches only the current round. So a run is restarted only from the step at the gate.
+ * - A round takes queued updates only after its first turn. So only `catch` blocks and the result show what the
+ *   handlers have received, and a program that returns without a step in its last iteration gets no updates.
+ */
 import { isDeepStrictEqual as isEqual } from 'node:util'
 import { healthyLink } from '../../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../../src/testing/simulator/world/random.js'

@@ -18,7 +18,9 @@ import type { Permit, RunState } from './run.js'
 
 /** Urgent work has a bound too. Even a trickle of it could otherwise starve work whose other limit has a long queue. */
 const GIVE_WAY_MAX = { toAny: 4, toUrgent: 12 }
+/** Work that has given way waits this long in another queue before it gives way again. */
 const GRACE_MS = 50
+/** In the queue of a rate, the work also waits for the rate's period, up to this long. */
 const RATE_GRACE_MS_MAX = 1_000
 
 /** Returns what a request for this limit says about the others, or undefined if the work will not give way. */

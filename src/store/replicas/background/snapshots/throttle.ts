@@ -9,7 +9,10 @@ const CLIENT_IDLE_MS = 2_000
 const BURST_MS = 100
 /** At low rates chunks shrink, so that no snapshot times out while it waits for the chunks of others. */
 const CHUNKS_PER_SECOND_MIN = 20
-/** A repair backs off less than a move, because one more failure could make its range unavailable. */
+/**
+ * A repair backs off less than a move, because one more failure could make its range unavailable. On a node that is
+ * falling behind, each move thus slows to 512 KiB/s, and each repair to 5 MiB/s.
+ */
 const REPAIR_PAUSE_FRACTION = 1 / 10
 
 interface SnapshotThrottleDeps {
