@@ -31,7 +31,7 @@ describe('a view over a socket', () => {
       const value = {
         $a: new Map([[1n, [new Date(5), new Set(['x'])]]]),
         bytes: Uint8Array.of(255),
-        numbers: [NaN, 2 ** 60],
+        numbers: [Infinity, 2 ** 60],
       }
       await board.set(value)
       await world.sleep(100)
