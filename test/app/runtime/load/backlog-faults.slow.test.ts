@@ -83,7 +83,18 @@ it.each(sampleSeeds(SEEDS))(
       // Counting loads no run, which would hide one that its owner has lost.
       const counts = () => app.listRuns({ workflow: order }).counts()
       const untilMs = app.nowMs() + 60_000
-      while ((await counts()).running > 0 && app.nowMs() < untilMs) await cluster.clock.sleep('1s')
+      const drain = async () => {
+        while ((await counts()).running > 0 && app.nowMs() < untilMs) await cluster.clock.sleep('1s')
+      }
+      await drain()
+      // A paused host may finish a charge after its refund. Such a run, and no other, waits for an operator's retry.
+      for (const { id } of await Array.fromAsync(app.listRuns({ workflow: order, status: 'stuck' }))) {
+        const stuck = app.getRun(order, id)
+        expect((await stuck.describe()).stuckOn?.error).toContain('charge succeeded after it had been given up')
+        refunded.delete(id)
+        await stuck.retry('refund')
+      }
+      await drain()
       const { completed, cancelled } = await counts()
       expect(completed + cancelled).toBe(ids.length)
       for await (const { id } of app.listRuns({ workflow: order, status: 'cancelled' }))
