@@ -28,6 +28,8 @@ const extraCerts = { NODE_EXTRA_CA_CERTS: '', TEST_EXTRA_CA_CERTS: process.env.N
 
 const settings = {
   env: { HOLDFAST_TIER: tier, ...(tier !== 'full' && extraCerts) },
+  // Projects do not inherit this from the root, and by default leave one core idle.
+  maxWorkers: availableParallelism(),
   provide: { cases },
   setupFiles: [
     'dist/test/support/bytes-equality.js',
@@ -68,9 +70,6 @@ const withoutAddon = {
 }
 const alone = { ...settings, name: 'alone', include: ALONE, exclude, maxWorkers: 1, sequence: { groupOrder: 1 } }
 
-// Slow tests spend much of their time waiting for real elections and timeouts, so one more worker keeps the cores busy.
-const spareWorkers = ['unit', 'default', 'regular'].includes(tier) ? 0 : 1
-
 /** Adds to the reporters of any run, including one that chooses its own with `--reporter`. */
 const reportOmissions = {
   name: 'holdfast:report-omissions',
@@ -107,7 +106,6 @@ export default defineConfig({
   test: {
     // Vitest does not see what the tests import, because Node loads it. So a change to any source repeats all of them.
     forceRerunTriggers: [join(root, '**/!(*.test).{ts,proto}')],
-    maxWorkers: availableParallelism() + spareWorkers,
     sequence: { sequencer: LongestFirstSequencer },
     coverage: {
       include: ['dist/src/**/*.js', 'dist/cli/**/*.js'],
