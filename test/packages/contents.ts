@@ -256,8 +256,8 @@ export function contentsSuite(): void {
       return Object.keys({ ...dependencies, ...optionalDependencies, ...peerDependencies })
     }
     const together = new Set([...declared(folderOf('holdfast')), ...declared(folderOf('holdfast-server'))])
-    // This one has only types, which no public declaration mentions.
-    const needed = declared(root).filter((name) => name !== '@standard-schema/spec')
+    // The first has only types, which no public declaration mentions. The second is the checkout's link to itself.
+    const needed = declared(root).filter((name) => !['@standard-schema/spec', 'holdfast-server'].includes(name))
     expect([...together].sort()).toEqual(['holdfast', ...needed].sort())
   })
 

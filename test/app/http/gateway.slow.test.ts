@@ -188,9 +188,9 @@ describe('commands and views over HTTP', () => {
   })
 
   it('round-trips values that JSON cannot represent', async () => {
-    await fetchJson('POST /box/odd/set', { body: '[[9007199254740993, {"$bytes":"AQ=="}, {"$number":"NaN"}]]' })
+    await fetchJson('POST /box/odd/set', { body: '[[9007199254740993, {"$bytes":"AQ=="}, {"$number":"Infinity"}]]' })
     const { json } = await fetchJson('GET /box/odd/value')
-    expect(json).toEqual([{ $bigint: '9007199254740993' }, { $bytes: 'AQ==' }, { $number: 'NaN' }])
+    expect(json).toEqual([{ $bigint: '9007199254740993' }, { $bytes: 'AQ==' }, { $number: 'Infinity' }])
     expect((await fetchJson('POST /box/odd/reject')).json).toMatchObject({
       code: 'NO',
       details: { max: { $bigint: '1' } },

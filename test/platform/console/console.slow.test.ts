@@ -8,9 +8,12 @@ import * as sellers from '../../../docs/snippets/workflows/sellers.js'
 import { totals } from '../../../docs/snippets/workflows/totals.js'
 import { type App, consumer, createApp, fn, limit } from '../../../src/app/index.js'
 import { type DeadLetterMessage, keys, shardNumber } from '../../../src/app/model/entity/rows.js'
+import { registryOf } from '../../../src/app/runtime/host/app.js'
+import { registryChange } from '../../../src/app/runtime/routing/registry.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { connect, type Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { realClock } from '../../../src/client/real-ports.js'
+import { APP_FORMAT } from '../../../src/common/base/library.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { type RunningConsole, startConsole } from '../../../src/platform/console/console.js'
@@ -68,6 +71,11 @@ afterAll(async () => {
 async function verify(id: string, name: string): Promise<void> {
   const run = await shop.start(sellers.verifySeller, name, { id })
   await Promise.all([run.signal('verdict', { ok: true }), errorOf(run.result())])
+}
+
+async function setShopFormat(format: number): Promise<void> {
+  await hostDb.batch([{ put: keys.format('shop'), value: format }, registryChange('shop')], { codec: 'msgpack' })
+  await vi.waitUntil(() => registryOf(shop).format === format, WAIT)
 }
 
 const deadLetters = async () => (await shop.consumer(picky).status()).deadLetters.length
@@ -557,7 +565,10 @@ describe('the console', () => {
   it.each(['/', '/entities/shop/list?only=nan', '/entities/shop/list/entity?id=nan'])(
     'warns at %s of an entity that has stored NaN',
     async (path) => {
+      // NaN can only be stored until the upgrade from 0.8.0 is finalized.
+      await setShopFormat(9)
       await shop.entity(List, 'nan').add(Number.NaN)
+      await setShopFormat(APP_FORMAT)
       onTestFinished(() => shop.deleteEntity(List, 'nan').then(() => {}))
       const page = async () => (await fetch(new URL(path, running.url))).text()
       await expect.poll(page, WAIT).toContain('[0] is NaN')
