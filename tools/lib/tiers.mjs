@@ -73,7 +73,7 @@ function testFilesIn(folder) {
  */
 export const LONGEST = [
   'test/packages/packages.slow.test.ts',
-  'test/packages/repository.slow.test.ts',
+  'test/packages/repository.full.test.ts',
   'test/app/runtime/erasure/places.slow.test.ts',
   'test/app/process/processes.slow.test.ts',
   'test/app/user-code/simulated-table.slow.test.ts',
