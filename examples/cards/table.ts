@@ -61,6 +61,7 @@ const events = {
 export const Table = entity(
   'table',
   {
+    retention: '1d', // Nobody needs yesterday's hands.
     initialState: (): TableState => ({
       seats: [],
       players: null,

@@ -8,6 +8,7 @@ export const FIRST_CHIPS = 1_000
 export const Wallet = entity(
   'wallet',
   {
+    retention: '30d', // A month of history, to explain a balance.
     initialState: (owner) => ({ owner, chips: FIRST_CHIPS }),
     events: {
       paid(s, chips: number) {
