@@ -34,7 +34,11 @@ export interface RequestContext {
  * ```
  */
 export interface AuthenticateContext<Native = unknown> extends RequestContext {
-  /** The request object of Node, Express or Fastify, or the context of Hono, where middleware may have left a user. */
+  /**
+   * The request object of Node, Express or Fastify, or the context of Hono, where middleware may have left a user.
+   * Middleware runs only once for a socket or stream. So if you name their caller after reading this, they get
+   * `UNAVAILABLE`, unless it has a session of express-session or \@fastify/session, or you return an `expiresAt`.
+   */
   readonly native: Native
 }
 

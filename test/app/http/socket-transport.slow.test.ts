@@ -169,12 +169,16 @@ describe.each(Object.keys(FRAMEWORKS))('a handler in %s', (name) => {
         const key = request.headers.get('api-key')
         if (key !== null)
           return `${await context.db.get(['api-key', key])} ${await context.app.entity(Cart, key).query('count')}`
-        return request.headers.has('from') ? context.address : (context.native.user ?? authenticate(request))
+        if (request.headers.has('from')) return context.address
+        const authorization = request.headers.get('authorization')
+        if (authorization === 'Bearer session') return context.native.user!
+        if (authorization !== 'Bearer signed') return authenticate(request)
+        return { caller: context.native.user!, expiresAt: Date.now() + 3_600_000 }
       },
     })
     server = await FRAMEWORKS[name]!(api, async (native, header) => {
       seen.push(header('cookie'))
-      if (header('authorization') === 'Bearer session') Object.assign(native, { user: 'known to the middleware' })
+      if (header('authorization') !== undefined) Object.assign(native, { user: 'known to the middleware' })
       return statuses.shift()
     })
     api.attach(server, ATTACH)
@@ -184,8 +188,20 @@ describe.each(Object.keys(FRAMEWORKS))('a handler in %s', (name) => {
 
   socketSuite(name, () => url)
 
-  it('sees the user whom the middleware has logged in', async () => {
-    expect(await connectPage(url, {}, { token: () => 'session' }).whoAmI()).toBe('known to the middleware')
+  it('sees the user whom the middleware has logged in with a token that expires', async () => {
+    expect(await connectPage(url, {}, { token: () => 'signed' }).whoAmI()).toBe('known to the middleware')
+  })
+
+  it('serves a login whose end only the middleware would see, but not on a socket or stream', async () => {
+    const headers = { authorization: 'Bearer session' }
+    const get = (accept: string) => fetch(`${url}/cart/shared/count`, { headers: { ...headers, accept } })
+    errors.length = 0
+    expect((await get('application/json')).status).toBe(200)
+    expect(await (await get('text/event-stream')).text()).toContain('UNAVAILABLE')
+    const socket = new WebSocket(`${url}/-/socket`, PROTOCOL, { headers })
+    onTestFinished(() => socket.terminate())
+    expect(String((await once(socket, 'message'))[0])).toMatch(/"refused".*UNAVAILABLE/)
+    expect(errors.splice(0).join()).toContain('would outlive a logout')
   })
 
   it.each([
