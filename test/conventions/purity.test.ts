@@ -34,6 +34,9 @@ const HASH_MODULES = [
   'src/app/model/entity/values/escaped-name.ts',
 ]
 
+/** It replaces `Math.random` while user code runs, and draws nothing itself. */
+const RECORDS_DRAWS = 'src/app/model/entity/live/draws.ts'
+
 const CLOCK = 'use the injected Clock'
 const bannedEverywhere: Readonly<Record<string, string>> = {
   'Date.now': CLOCK,
@@ -103,7 +106,8 @@ function isFreeName(node: ts.Identifier): boolean {
 
 describe('pure folders', () => {
   it.each(PURE_MODULES)('%s has no clock, randomness, promises or I/O', (module) => {
-    expect(readSources(module).flatMap((source) => findBanned(source, bannedInPureModules))).toEqual([])
+    const sources = readSources(module).filter(({ path }) => path !== RECORDS_DRAWS)
+    expect(sources.flatMap((source) => findBanned(source, bannedInPureModules))).toEqual([])
   })
 
   it.each(PURE_MODULES)('%s imports neither node: nor packages', (module) => {

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { entity } from '../../../../src/app/index.js'
 import type { Checkpoint } from '../../../../src/app/model/entity/live/types.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
@@ -168,6 +168,13 @@ describe('a restart with the same code adds nothing', () => {
   ])('%s', async (_, start) => {
     expect(await playThrough({ start, play: clear }, { start })).toEqual({ world: {} })
   })
+
+  it('if the match has begun without a field that nearly all matches have', async () => {
+    const random = vi.spyOn(Math, 'random').mockReturnValue(0)
+    onTestFinished(() => random.mockRestore())
+    const start = () => (Math.random() === 0 ? {} : { bonus: 1 })
+    expect(await playThrough({ start, play: () => random.mockRestore() }, { start })).toEqual({ world: {} })
+  })
 })
 
 describe('the ticks fail, and keep the live state,', () => {
@@ -232,8 +239,8 @@ describe('a higher version', () => {
     ],
     [
       'gives a migration the durable state',
-      [{ ...second, migrations: { 1: (old, { seats }) => ({ ...old, world: { seats } }) } }],
-      { seats: ['ann', 'bob', 'cid'] },
+      [{ ...second, migrations: { 1: (old, { seats }) => ({ ...old, world: { ...old.world, seats } }) } }],
+      { runners: [{ x: 7 }], seats: ['ann', 'bob', 'cid'] },
     ],
     ['starts again if a migration returns null', [{ ...second, migrations: { 1: () => null } }], { runners: [] }],
     ['continues once its migration is repaired', [broken, second], { runners: [{ x: 7, fuel: 5 }] }],
@@ -251,6 +258,7 @@ describe('a higher version', () => {
     ['throws', broken, 'live.migrations[1] failed'],
     ['returns nothing', migrating(() => {}), 'or null to start again'],
     ['sets a field to undefined', migrating((old) => ({ ...old, ticks: undefined })), 'live.ticks is undefined'],
+    ['drops a field', migrating((old) => ({ ...old, world: {} })), 'live.world.runners is missing'],
     ['computes NaN', { ...second, migrations: { 1: double } }, 'live.world.runners[0].fuel is NaN'],
     ['is asynchronous', migrating(async (old) => old), 'must be synchronous'],
     ['changes the durable state', migrating((_, { seats }) => seats.pop()), 'only reducers may'],

@@ -52,6 +52,8 @@ it.each<[string, Migration]>([
   ['state.nickname is undefined', (old) => ({ ...old, nickname: old.nick })],
   ['state.address.city is undefined', (old) => ({ ...old, address: { city: old.city } })],
   ['state.email is undefined', (old) => Object.assign(old, { email: old.mial })],
+  ['state.email is missing', (old) => ({ cents: old.cents })],
+  ['state.address.city is missing', (old) => ({ ...old, address: { zip: '0150' } })],
   ['state.cents is NaN', (old) => ({ ...old, cents: 100 * (old.euros as number) })],
   ['state.items[0].at is an invalid date', (old) => ({ ...old, items: [{ at: new Date(old.time as number) }] })],
 ])('a new host is refused if after its migration %s', (problem, migration) =>
@@ -68,6 +70,8 @@ it.each<[string, State, Migration[]]>([
   ['leaves undefined a field without an initial value', {}, [(old) => ({ ...old, note: old.remark })]],
   ['keeps an undefined that was stored', { email: undefined }, [(old) => ({ ...old })]],
   ['keeps a NaN that was stored', { cents: Number.NaN }, [(old) => ({ ...old })]],
+  ['keeps a field missing that was stored so', { address: {} }, [(old) => ({ ...old })]],
+  ['drops a field that the initial state lacks', { fax: '1' }, [({ fax, ...rest }) => rest]],
   ['sets null', {}, [(old) => ({ ...old, email: null })]],
   ['is corrected by the next one', {}, [misspelled, (old) => ({ ...old, email: old.email ?? '' })]],
 ])('a migration runs if it %s', (_, stored, migrations) =>

@@ -3,9 +3,12 @@
  *
  * Comparing the restored state with a fresh one would not show what is new. A missing key may have been deleted by a
  * tick, and a list that starts empty says nothing about its items. So we keep a *baseline*: what the old code's
- * `live.initialState` returned. We call the new code's `live.initialState` with the same argument, and each result is a
- * *sample*. If the baseline is `{ x: 0 }` and the samples are `{ x: 0, speed: 1 }`, then `speed` is new. Several
- * samples are taken, because the function may use random numbers.
+ * `live.initialState` returned. We call the new code's function with the same argument and the same random numbers, so
+ * only a change of the code can change the result. If the baseline is `{ x: 0 }` and that result is
+ * `{ x: 0, speed: 1 }`, then `speed` is new.
+ *
+ * New code may use the numbers differently, and so get other random keys. Further results, with other numbers, tell such
+ * keys from fields. These *samples* can only keep a key from being added.
  *
  * A new field gets only the value that `initialState` gives that very field. The items of a collection have no such
  * counterpart: that all sampled runners start with `team: 0` says nothing about the runner that a tick has added. So a
@@ -44,25 +47,33 @@ type Change =
   | { readonly type: 'removed' }
   | { readonly type: 'unconvertible'; readonly problem: string }
 
+/** The results of `live.initialState`. */
+interface Results {
+  /** The baseline. */
+  readonly before: unknown
+  /** What the present code returns for the argument and the random numbers of the baseline. */
+  readonly after: unknown
+  /** Calls the present code with new random numbers. */
+  readonly sample: () => unknown
+}
+
 /**
- * Adds to `restored` the fields that the samples from `create` have and the baseline `before` lacks.
+ * Adds to `restored` the fields that the present code returns and the baseline lacks.
  *
  * @param options.fillsItems - Until the upgrade from 0.8.0 is finalized, all items get a value on which the samples agree.
- * @returns The new baseline, or null if the old one still has the right fields.
+ * @returns Whether the fields have changed, so that the baseline must be replaced.
  * @throws HoldfastError `COMMAND_FAILED` if the right values cannot be known.
  */
 export function addNewFields(
   restored: object,
-  before: unknown,
-  create: () => unknown,
+  { before, after, sample }: Results,
   options: { readonly fillsItems: boolean },
-): unknown {
+): boolean {
   const changesIn = (samples: readonly unknown[]) => [
     ...findChanges({ name: '', restored: [restored], before: [before], after: samples.map((each) => [each]) }),
   ]
-  const first = create()
-  if (changesIn([first]).length === 0) return null
-  const changes = changesIn([first, ...Array.from({ length: SAMPLES - 1 }, create)])
+  if (changesIn([after]).length === 0) return false
+  const changes = changesIn([after, ...Array.from({ length: SAMPLES - 1 }, sample)])
   for (const change of changes) {
     if (change.type === 'unconvertible') throw unconvertibleError(change.problem)
     if (change.type !== 'added') continue
@@ -70,7 +81,7 @@ export function addNewFields(
       throw unconvertibleError(`the new live field ${change.name} is in the items of a collection`)
     for (const object of change.objects) object[change.field] = cloneValue(change.value)
   }
-  return changes.length === 0 ? null : first
+  return changes.length > 0
 }
 
 function unconvertibleError(problem: string): Error {

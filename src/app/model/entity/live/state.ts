@@ -23,6 +23,7 @@ import {
   expectSynchronous,
   type SizeLimit,
 } from '../values/values.js'
+import { withDraws } from './draws.js'
 import { migrateCheckpoint, migrateOrigin } from './migrations.js'
 import { addNewFields } from './new-fields.js'
 import type { Checkpoint, LiveOrigin, StoredLiveState } from './types.js'
@@ -137,17 +138,17 @@ export class LiveState {
     if (this.value !== null) return this.#resume(machine, this.value)
     const migrated = this.#otherVersionCheckpoint && this.#migrate(machine, this.#otherVersionCheckpoint, durableState)
     if (migrated) return migrated
-    const state = this.#initialState(machine, durableState)
-    return { state, originRow: encodeOrigin(machine, machine.state, state) }
+    const draws: number[] = []
+    const state = withDraws(draws, () => this.#initialState(machine, durableState))
+    return { state, originRow: encodeOrigin(machine, { durableState: machine.state, initialState: state, draws }) }
   }
 
   /** Gives a restored checkpoint the fields that the code has gained since it was written. */
   #resume(machine: EntityMachine, value: object): Start {
     if (this.#uncheckedOrigin === undefined) return { state: value }
     const state = cloneValue(value)
-    const newInitialState = addFieldsSince(this.#uncheckedOrigin, machine, state)
-    if (newInitialState === null) return { state }
-    return { state, originRow: encodeOrigin(machine, this.#uncheckedOrigin.durableState, newInitialState) }
+    const origin = addFieldsSince(this.#uncheckedOrigin, machine, state)
+    return origin === null ? { state } : { state, originRow: encodeOrigin(machine, origin) }
   }
 
   /** Like `resume`, for a checkpoint of another version. Returns null if a migration has discarded it. */
@@ -162,7 +163,7 @@ export class LiveState {
     // done it.
     if (origin !== undefined) addFieldsSince(origin, machine, state)
     const source = origin?.durableState ?? machine.state
-    return { state, originRow: encodeOrigin(machine, source, sampleOf(machine, source)) }
+    return { state, originRow: encodeOrigin(machine, originOf(machine, source)) }
   }
 
   #initialState({ definition }: EntityMachine, durableState: unknown): object {
@@ -194,9 +195,9 @@ export class LiveState {
 }
 
 /** An origin that cannot be stored is deleted, and new fields of this live state are then not found. */
-function encodeOrigin({ key, limits }: EntityMachine, durableState: unknown, initialState: unknown): RowWrite {
+function encodeOrigin({ key, limits }: EntityMachine, origin: LiveOrigin): RowWrite {
   try {
-    const value = encodeStrictly({ durableState, initialState } satisfies LiveOrigin, limits.rowBytesMax)
+    const value = encodeStrictly(origin, limits.rowBytesMax)
     return liveOriginRow(key, value.slice())
   } catch {
     return liveOriginRow(key, null)
@@ -211,21 +212,26 @@ export function renewedOriginRow(machine: EntityMachine, { checkpoint, origin }:
   try {
     const isSameVersion = origin !== undefined && checkpoint?.schemaVersion === machine.definition.schemaVersion
     if (isSameVersion && addFieldsSince(origin, machine, checkpoint.state) === null)
-      return encodeOrigin(machine, machine.state, sampleOf(machine, machine.state))
+      return encodeOrigin(machine, originOf(machine, machine.state))
   } catch {
     // The fields have changed in a way that needs a migration.
   }
   return liveOriginRow(machine.key, null)
 }
 
-/**
- * Adds the fields that the code has gained since an origin to `state`. Returns the new result of `live.initialState`,
- * or null if its fields have not changed.
- */
-function addFieldsSince({ durableState, initialState }: LiveOrigin, machine: EntityMachine, state: object): unknown {
+/** Adds the fields that the code has gained since an origin to `state`. Returns the new origin, or null if the old one holds. */
+function addFieldsSince(origin: LiveOrigin, machine: EntityMachine, state: object): LiveOrigin | null {
+  const { durableState, initialState, draws } = origin
   applyBackfills(durableState, machine.state, machine.definition.backfills ?? [])
-  const fillsItems = !hasRulesOf09(machine.definition)
-  return addNewFields(state, initialState, () => sampleOf(machine, durableState), { fillsItems })
+  const repeated = originOf(machine, durableState, draws)
+  const results = { before: initialState, after: repeated.initialState, sample: () => sampleOf(machine, durableState) }
+  return addNewFields(state, results, { fillsItems: !hasRulesOf09(machine.definition) }) ? repeated : null
+}
+
+/** Calls `live.initialState`, whose first random numbers are the `earlierDraws`. */
+function originOf(machine: EntityMachine, durableState: unknown, earlierDraws: readonly number[] = []): LiveOrigin {
+  const draws = [...earlierDraws]
+  return { durableState, initialState: withDraws(draws, () => sampleOf(machine, durableState)), draws }
 }
 
 /**

@@ -33,6 +33,8 @@ export interface LiveOrigin {
   readonly durableState: unknown
   /** What the call returned, in the last release that changed the fields. */
   readonly initialState: unknown
+  /** What `Math.random()` returned during that call. */
+  readonly draws?: readonly number[]
 }
 
 /** The rows of a live state. */

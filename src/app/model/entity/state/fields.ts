@@ -136,6 +136,6 @@ export function deleteField(state: unknown, { path }: Field): void {
   if (isRecord(parent)) delete parent[path.at(-1)!]
 }
 
-function valueAt(state: unknown, path: FieldPath): unknown {
+export function valueAt(state: unknown, path: FieldPath): unknown {
   return path.reduce((value, name) => (isRecord(value) && Object.hasOwn(value, name) ? value[name] : undefined), state)
 }

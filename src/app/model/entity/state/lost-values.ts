@@ -1,7 +1,8 @@
-/** Refuses the result of migrations that have put undefined, NaN or an invalid date in the place of a value. */
+/** Refuses the result of migrations that have dropped a value, or put undefined, NaN or an invalid date in its place. */
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isRecord } from '../values/equality.js'
 import { findNewInvalidValue } from '../values/invalid-values.js'
+import { type FieldPath, namesOf, valueAt } from './fields.js'
 
 export class LostValueError extends HoldfastError {
   /** `problem` is a text such as `state.email is undefined`. */
@@ -18,24 +19,41 @@ interface Comparands {
 }
 
 /**
- * A field may not become undefined if the initial state gives it a value. What was stored like that before is not the
- * migration's doing, and still loads. `place` is the name of the state in the error.
+ * A field to which the initial state gives a value may not become undefined, or go missing. What was stored like that
+ * before is not the migration's doing, and still loads. `place` is the name of the state in the error.
  *
  * @throws LostValueError
  */
 export function expectNoLostValue(migrated: unknown, place: string, { stored, initial }: Comparands): void {
-  const unset = new Set(undefinedFieldsOf(migrated, initial, place))
-  const [lost] = unset.size === 0 ? [] : unset.difference(new Set(undefinedFieldsOf(stored(), initial, place)))
-  const problem = lost === undefined ? findNewInvalidValue(migrated, place, stored) : `${lost} is undefined`
+  const gaps = [...gapsOf(migrated, initial, [])]
+  const before = gaps.length === 0 ? undefined : stored()
+  const lost = gaps.find((gap) => isLost(gap, before))
+  const problem =
+    lost === undefined
+      ? findNewInvalidValue(migrated, place, stored)
+      : `${[place, ...lost.path].join('.')} is ${lost.kind}`
   if (problem !== null) throw new LostValueError(problem)
 }
 
-/** Names the fields that have a value in `initial`, and are set to undefined in `state`. */
-function* undefinedFieldsOf(state: unknown, initial: unknown, place: string): Generator<string> {
+/** A field that has a value in the initial state, and none in the migrated one. */
+interface Gap {
+  readonly path: FieldPath
+  readonly kind: 'undefined' | 'missing'
+}
+
+function* gapsOf(state: unknown, initial: unknown, parent: FieldPath): Generator<Gap> {
   if (!isRecord(state) || !isRecord(initial)) return
-  for (const [name, value] of Object.entries(initial)) {
-    if (value === undefined || !Object.hasOwn(state, name)) continue
-    if (state[name] === undefined) yield `${place}.${name}`
-    else yield* undefinedFieldsOf(state[name], value, `${place}.${name}`)
+  for (const name of namesOf(initial)) {
+    const path = [...parent, name]
+    if (!Object.hasOwn(state, name)) yield { path, kind: 'missing' }
+    else if (state[name] === undefined) yield { path, kind: 'undefined' }
+    else yield* gapsOf(state[name], initial[name], path)
   }
+}
+
+/** A field that the stored state lacks too may belong to another variant of a union. */
+function isLost({ path, kind }: Gap, stored: unknown): boolean {
+  if (valueAt(stored, path) !== undefined) return true
+  const parent = valueAt(stored, path.slice(0, -1))
+  return kind === 'undefined' && !(isRecord(parent) && Object.hasOwn(parent, path.at(-1)!))
 }
