@@ -83,6 +83,17 @@ describe('the runbook', () => {
   })
 })
 
+it('refuses the retry of a call that it has undone', async () => {
+  const add = (item: string) => shop.app.entity(Cart, 'retry:ann').withOptions({ idempotencyKey: item }).add(item)
+  await add('kept')
+  await backUp()
+  await add('undone')
+  expect(await restore('--entities cart/retry: --overwrite')).toMatchObject({ exit: 0 })
+  await add('kept')
+  await expect(add('undone')).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  expect(await shop.app.entity(Cart, 'retry:ann').query('items')).toEqual([['kept', 1]])
+})
+
 it.each(SAVED_RELEASES)('restores from a backup of Holdfast %s', async (release) => {
   expect(
     await shop.holdfast(`backup restore-data ${savedBackupOf(release)} ${fromOld(release)} ${selectorsOf('old')}`),

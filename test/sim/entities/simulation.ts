@@ -34,6 +34,7 @@ import { Fleet, type SimulatedWorkload } from './fleet.js'
 import { Ledger } from './ledger.js'
 import { ACCOUNTS, APP, definitionsOf, ON_PURPOSE } from './model.js'
 import { type EntityPlan, randomEntityPlan } from './plan.js'
+import { compareTimers } from './timers.js'
 import { Watcher } from './watcher.js'
 import { randomAccount, World } from './world.js'
 
@@ -74,12 +75,13 @@ const IDLE_AMOUNTS = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, wa
 
 /**
  * Runs entities under host and node faults, heals the faults, and checks all guarantees. See `violation` in the result.
- * The accounts and the catalog each get a cluster of their own.
+ * The accounts, the catalog and the programs of timers each get a cluster of their own.
  */
 export async function simulateEntities(job: EntityJob): Promise<EntityOutcome> {
   const accounts = await simulateAccounts(job)
   if (accounts.violation !== null) return accounts
-  return joinOutcomes(accounts, await simulateCatalog(job))
+  const outcome = joinOutcomes(accounts, await simulateCatalog(job))
+  return { ...outcome, violation: outcome.violation ?? (await compareTimers(job.seed)) }
 }
 
 /** Returns the outcome of a seed that has run two clusters, of which the first has passed. */
