@@ -1,9 +1,17 @@
-/** Keeps the account of a change to many runs, which goes on after a run has failed, and reports what remains. */
+/**
+ * Keeps the account of a change to many runs, which goes on after a run has failed, and reports what remains.
+ *
+ * An id can go to a new run at any time after the selection. So each change names the `startedAt` of the selected run, and
+ * the run's owner refuses it for any other.
+ */
 
 import { HoldfastError } from '../../../common/base/errors.js'
 import { RejectedError } from '../../model/entity/calls/outcome.js'
 import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
+import type { RunSummary } from '../../model/workflow/api/run-types.js'
+import { isFinished, type RunState } from '../../model/workflow/state/run.js'
 import type { StoredEntityType } from '../storage/inspect/lists.js'
+import { readRun } from '../storage/inspect/runs.js'
 import type { AppContext } from './built-in.js'
 import { RunHandle } from './run.js'
 
@@ -20,11 +28,19 @@ const RUN_ERROR_CODES: readonly string[] = [
 /** Changes one run, and returns whether there was anything to change. */
 export type RunAction = (run: RunHandle) => Promise<boolean>
 
+export interface BulkOperation {
+  /** Says in an error what was done to the runs. */
+  readonly verb: string
+  readonly action: RunAction
+  /** Whether a run whose id has gone to another counts as remaining. By default it is skipped. */
+  readonly reportsReplaced?: boolean
+}
+
 export class BulkChange {
   readonly context: AppContext
   readonly workflow: StoredEntityType
-  readonly #verb: string
-  readonly #action: RunAction
+  readonly #operation: BulkOperation
+  readonly #selected = new Map<string, RunSummary>()
   #firstFailure: { readonly id: string; readonly error: HoldfastError } | null = null
   #mayHaveBeenApplied = false
   /** Without this, each run of a shard that has no host would wait for its own timeout. */
@@ -32,12 +48,10 @@ export class BulkChange {
   #changed = 0
   #remaining = 0
 
-  /** `verb` says in an error what was done to the runs. */
-  constructor(context: AppContext, workflow: StoredEntityType, verb: string, action: RunAction) {
+  constructor(context: AppContext, workflow: StoredEntityType, operation: BulkOperation) {
     this.context = context
     this.workflow = workflow
-    this.#verb = verb
-    this.#action = action
+    this.#operation = operation
   }
 
   get hasUnreachableShard(): boolean {
@@ -49,9 +63,15 @@ export class BulkChange {
     return { shard: { app, type, number: shardNumber(id, shards) }, id }
   }
 
-  /** Changes one run. Returns false if the run remains. */
+  /** Notes which runs are meant, and returns their ids. If an id is listed again, the first listing counts. */
+  select(runs: readonly RunSummary[]): string[] {
+    for (const run of runs) this.#selected.getOrInsert(run.id, run)
+    return [...new Set(runs.map(({ id }) => id))]
+  }
+
+  /** Changes one selected run. Returns false if the run remains. */
   async apply(id: string): Promise<boolean> {
-    const isChanged = await this.attempt(id, () => this.#action(new RunHandle(this.context, this.workflow.type, id)))
+    const isChanged = await this.attempt(id, () => this.#changeIfSelected(id))
     if (isChanged) this.#changed++
     return isChanged !== undefined
   }
@@ -81,7 +101,7 @@ export class BulkChange {
   finish(): number {
     if (this.#firstFailure === null) return this.#changed
     const { id, error } = this.#firstFailure
-    const progress = `${this.#changed} runs of ${this.workflow.type} were ${this.#verb}, but ${this.#remaining} may remain`
+    const progress = `${this.#changed} runs of ${this.workflow.type} were ${this.#operation.verb}, but ${this.#remaining} may remain`
     const message = `${progress}; fix the cause and repeat this for those. Run ${id}: ${error.message}`
     // After a partial success the code must be OUTCOME_UNKNOWN, because every other code promises that nothing has
     // changed.
@@ -89,6 +109,44 @@ export class BulkChange {
       throw new HoldfastError('OUTCOME_UNKNOWN', message, { cause: error })
     throw new HoldfastError(error.code, message, { cause: error, mayHaveBeenApplied: false })
   }
+
+  async #changeIfSelected(id: string): Promise<boolean> {
+    const run = await this.#readRun(id)
+    if (run === undefined) return false
+    if (!isListedAs(run, this.#selected.get(id)!)) return this.#skipReplaced(id)
+    const { startedAt } = run
+    try {
+      return await this.#operation.action(new RunHandle(this.context, this.workflow.type, id).expecting({ startedAt }))
+    } catch (error) {
+      if (!(error instanceof RejectedError)) throw error
+      const current = await this.#readRun(id)
+      if (current?.startedAt === startedAt) throw error
+      return current !== undefined && this.#skipReplaced(id)
+    }
+  }
+
+  #skipReplaced(id: string): false {
+    if (!this.#operation.reportsReplaced) return false
+    throw new RejectedError('INVALID_STATE', `${id} has been started again, and keeps the history of the selected run`)
+  }
+
+  async #readRun(id: string): Promise<RunState | undefined> {
+    try {
+      return await readRun(this.context.db, this.keyOf(id))
+    } catch (error) {
+      if (error instanceof RejectedError && error.code === 'NOT_FOUND') return undefined
+      throw error
+    }
+  }
+}
+
+/**
+ * Whether this is the run that was listed. An open run may have changed its status since, whereas a run that takes its id
+ * starts after the listed time. An ended run changes only if somebody has already made it work again.
+ */
+function isListedAs(run: RunState, { status, updatedAt }: RunSummary): boolean {
+  if (run.status === status && run.updatedAt === updatedAt) return true
+  return !isFinished(status) && run.startedAt <= updatedAt
 }
 
 /** Calls `action` for a bounded number of items at a time, beginning with the first. */

@@ -66,6 +66,7 @@ async function applyInTurn(change: BulkChange, ids: readonly string[]): Promise<
 
 async function select(change: BulkChange, filter: EndedFilter): Promise<Selection> {
   const runs = await Array.fromAsync(searchRuns(change.context.db, change.workflow, [filter.status], filter))
+  change.select(runs)
   const selection: Selection = { unordered: [], queues: new Map() }
   await forEachConcurrently(runs, async (summary) => {
     const queue = queueOf(await maybeReadRun(change, summary.id))
@@ -124,7 +125,7 @@ async function awaitEarlierRepeats(
   const since = ended.reduce((min, { updatedAt }) => Math.min(min, updatedAt), Number.MAX_SAFE_INTEGER)
   const untilMs = clock.monotonicMs() + timeoutMs
   const open = await selectOpenRuns(db, change.workflow, { status: 'running', since })
-  await forEachConcurrently(open, async (id) => {
+  await forEachConcurrently(open, async ({ id }) => {
     for (let run = await maybeReadRun(change, id); isJoiningQueue(run); run = await maybeReadRun(change, id)) {
       const queue = queueOf(run)
       if (queue === undefined || !queues.has(queue)) return

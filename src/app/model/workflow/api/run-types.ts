@@ -440,7 +440,8 @@ export interface RunList extends AsyncIterable<RunSummary> {
   /**
    * Deletes all matching runs as {@link Run.delete} does, and returns their number.
    *
-   * @throws HoldfastError if some runs are open or could not be deleted, after deleting the others.
+   * @throws HoldfastError if some runs are open or could not be deleted, after deleting the others. With `labels`, and
+   * neither `status` nor `until`, that includes a run whose id was reused meanwhile, because the id keeps its history.
    */
   delete(): Promise<number>
 }

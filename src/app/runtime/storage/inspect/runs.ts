@@ -269,14 +269,14 @@ export async function* searchRuns(
 }
 
 /**
- * Returns the ids of the running and stuck runs that match a filter, newest first. Unlike `searchRuns`, it cannot miss
+ * Returns the running and stuck runs that match a filter, newest first. Unlike `searchRuns`, it cannot miss
  * a run that changes between these two statuses, because it reads both indexes of a shard with one scan, at one version.
  */
 export async function selectOpenRuns(
   db: Holdfast,
   workflow: StoredEntityType,
   { status, labels, diverged, since = 0, until = Number.MAX_SAFE_INTEGER, after, limit }: Omit<RunFilter, 'workflow'>,
-): Promise<string[]> {
+): Promise<RunSummary[]> {
   const statuses = OPEN_STATUSES.filter((each) => each === (status ?? each))
   const [sinceMs, untilMs] = [Math.ceil(Number(since)), Math.ceil(Number(until))]
   if (statuses.length === 0 || untilMs <= sinceMs) return []
@@ -300,5 +300,5 @@ export async function selectOpenRuns(
   }
   await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, scanRemainingShards))
   const newestFirst = [...selected.values()].sort((a, b) => compareRuns(b, a))
-  return newestFirst.slice(0, limit).map(({ id }) => id)
+  return newestFirst.slice(0, limit)
 }
