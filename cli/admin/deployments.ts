@@ -67,6 +67,14 @@ export async function deployFile(
 ): Promise<Activated> {
   const bundle = await bundleApp(file, options)
   await options.onBundled?.(bundle)
+  return deployBundle(deployment, bundle, options)
+}
+
+export async function deployBundle(
+  deployment: DeployContext,
+  bundle: BuildResult,
+  options: DeployOptions,
+): Promise<Activated> {
   const warnings = [...bundle.warnings]
   const { user } = await deployment.db.auth.whoAmI()
   const author = user === ANYBODY.user ? hostname() : user

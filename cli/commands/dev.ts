@@ -50,7 +50,8 @@ The data and ports are kept for the next start. With a different --port the clus
 but gets a new identity, so a copy of the directory can run beside the original.
 
 With a file, it also deploys that app whenever you save it, prints its logs, and serves its HTTP
-gateway on a port 400 higher. After a failed build, the previous release keeps running.
+gateway on a port 400 higher. After a failed build, the previous release keeps running. If no file
+has changed, the active release is kept, also at a restart.
 
 The command of --run starts after the first deploy, with HOLDFAST_ENDPOINTS, HOLDFAST_APP and the
 gateway's HOLDFAST_URL in its environment. It and the cluster stop together.

@@ -9,21 +9,23 @@ import { coalesced } from '../../src/app/runtime/base/timing.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock } from '../../src/client/real-ports.js'
 import { deployKeys } from '../../src/common/base/app-keys.js'
+import { bundleApp } from '../../src/platform/deploy/bundle.js'
 import { APP_OUTPUT, followLogs } from '../../src/platform/deploy/logs.js'
 import { updateEnv } from '../../src/platform/deploy/operations.js'
 import type { AppSpec } from '../../src/platform/deploy/rows.js'
 import { generateSecretsKey, SecretsKey } from '../../src/platform/deploy/secrets.js'
-import type { DeployContext } from '../../src/platform/deploy/types.js'
+import type { Activated, DeployContext } from '../../src/platform/deploy/types.js'
 import { DebugProxy } from '../../src/platform/runner/node/debug-proxy.js'
 import { defaultMemoryMb, startRunnerService } from '../../src/platform/runner/node/service.js'
-import { deployFile, describeActivation } from '../admin/deployments.js'
+import { deployBundle, describeActivation } from '../admin/deployments.js'
 import { ignoreUnavailable } from '../context.js'
 import { formatLogLine } from '../output/app-logs.js'
 import { createKeyFile } from '../output/output-file.js'
 import { type ConflictPolicy, ConflictPrompt } from './conflict-prompt.js'
 import { LogFilter } from './log-filter.js'
 import { SourceWatcher } from './source-watcher.js'
-import { deployWithStateChanges } from './state-changes.js'
+import { deployWithStateChanges, type StateChangeDeps } from './state-changes.js'
+import { findUnchangedRelease } from './unchanged-release.js'
 
 /** Saving a file should not wait for long tasks. Interrupted ones run again with the new code. */
 const GRACE_MS = 1_000
@@ -115,20 +117,28 @@ function deployOnSave(
 ): () => void {
   const envNames = new Set<string>()
   const report = (error: Error) => log(`error: ${error.message}`)
+  let hasFailed = false
+
+  async function deployIfChanged(resolveConflict: StateChangeDeps['resolve']): Promise<Activated> {
+    const bundle = await bundleApp(file, { embedsSources: inspect !== undefined, onFile: (path) => watcher.add(path) })
+    // A deploy that has failed may have adapted the stored entities to its code.
+    const unchanged = hasFailed ? undefined : await findUnchangedRelease(deployment, bundle)
+    if (unchanged !== undefined) {
+      log('no file has changed, so no new release is needed')
+      return unchanged
+    }
+    const deps = { deployment, resolve: resolveConflict, deleteEntities: deleteEntities.bind(null, deployment), log }
+    return deployWithStateChanges(deps, (options) => deployBundle(deployment, bundle, options))
+  }
+
   const redeploy = coalesced(async () => {
     const resolveConflict = prompt.startDeploy()
     log(`deploying ${file}`)
     // The old release may fail with the new variables, which must not keep the new release from being deployed.
     if (envFile !== undefined) await applyEnvFile(deployment, envFile, envNames).catch(report)
-    const deps = { deployment, resolve: resolveConflict, deleteEntities: deleteEntities.bind(null, deployment), log }
-    const activated = await deployWithStateChanges(deps, (options) =>
-      deployFile(deployment, file, {
-        ...options,
-        embedsSources: inspect !== undefined,
-        onFile: (path) => watcher.add(path),
-      }),
-    ).catch(report)
-    watcher.includesSiblings = !activated
+    const activated = await deployIfChanged(resolveConflict).catch(report)
+    hasFailed = !activated
+    watcher.includesSiblings = hasFailed
     if (!activated) return log('waiting for changes')
     for (const warning of activated.warnings) log(`warning: ${warning}`)
     log(describeActivation(deployment.app, activated))

@@ -123,6 +123,13 @@ it("a failing timer shows only the app's frames, and only once", async () => {
   expect(dev.out.match(/^ +at .*/gm)).toEqual([expect.stringContaining(`${file}:15`)])
 })
 
+it('a file that is written again with the same content costs neither a release nor the host', async () => {
+  const before = await app.invoke('work', null)
+  project.write('app.ts', source('second'))
+  await dev.until(/no file has changed.*release 2 of shop is active/s)
+  expect(await app.invoke('work', null)).toEqual(before)
+})
+
 it('a change of port pauses only the apps that came from another cluster', async () => {
   await registerApp(db, 'restored')
   await db.put(deployKeys.home('restored'), { cluster: 'production' }, { codec: 'msgpack' })
