@@ -53,6 +53,7 @@ const tasks = {
       },
       arena: { about: 'an example: a multiplayer game at 20 Hz, in the browser', ...deployedExample('arena') },
       minimal: { about: 'an example: one entity and a page', ...deployedExample('minimal') },
+      shop: { about: 'an example: the shop as a deployed app, which keeps its data', ...deployedExample('shop') },
       webhooks: { about: 'an example: a webhook service with ordered deliveries', ...deployedExample('webhooks') },
       counter: { about: 'an example: visits counted behind HTTP', program: 'docs/snippets/run.js', args: ['counter'] },
       cards: { about: 'an example: a card game of entities, in the browser', program: 'examples/cards/main.js' },

@@ -56,7 +56,7 @@ export const TEMPLATES = {
     summary: 'a Fastify server with tables and a checkout saga',
     folder: 'examples/shop',
     guide: 'docs/guides/tables.md',
-    scripts: { start: 'tsx main.ts' },
+    scripts: { ...DEFAULTS.scripts, standalone: 'tsx main.ts' },
   },
   webhooks: {
     ...DEFAULTS,

@@ -10,7 +10,7 @@ export const API = {
   openapi: true,
   expose: [
     expose(Cart, {
-      commands: ['setQuantity', 'checkOut'],
+      commands: ['add', 'setQuantity', 'checkOut'],
       views: ['contents'],
       authorize: (access) => ownsEntity(access) && (access.name !== 'checkOut' || admitOrder(access)),
     }),

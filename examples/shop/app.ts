@@ -2,7 +2,7 @@
 import type { Holdfast } from 'holdfast'
 import { defineApp } from 'holdfast/app'
 import { API } from './api.js'
-import { customers } from './customers.js'
+import { addDemoCustomer, customers } from './customers.js'
 import { authenticateAtGateway, serveSite } from './gateway.js'
 import { orders } from './orders.js'
 
@@ -17,6 +17,8 @@ export { Stock } from './stock.js'
 /** Creates the tables, and builds new indexes. `holdfast deploy` calls it, and so does main.ts. */
 export async function migrate(db: Holdfast): Promise<void> {
   for (const table of [customers, orders]) await table.migrate(db, { onProgress: console.log })
+  // True only under `holdfast dev`.
+  if (process.env.NODE_ENV === 'development') await addDemoCustomer(db)
 }
 
 export default defineApp({

@@ -22,8 +22,18 @@ export const Cart = entity(
     shards: 4,
   },
   {
-    schemas: { setQuantity: [Sku, z.int().min(0).max(MAX_QUANTITY)], checkOut: [Address] },
+    schemas: {
+      add: [Sku, z.int()],
+      setQuantity: [Sku, z.int().min(0).max(MAX_QUANTITY)],
+      checkOut: [Address],
+    },
     commands: {
+      /** A negative count removes. A page sends the change and not the sum, because its copy of the cart can lag. */
+      add(ctx, sku: Sku, count: number) {
+        const quantity = Math.max(0, (ctx.state.quantities.get(sku) ?? 0) + count)
+        if (quantity > MAX_QUANTITY) throw new RejectedError('TOO_MANY_ITEMS')
+        ctx.emit('changed', { sku, quantity })
+      },
       setQuantity: (ctx, sku: Sku, quantity: number) => ctx.emit('changed', { sku, quantity }),
       checkOut(ctx, address: string) {
         const lines = linesOf(ctx.state.quantities)

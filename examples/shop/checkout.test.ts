@@ -9,12 +9,12 @@ import { INITIAL_STOCK } from './stock.js'
 const ORDER: Order = { customer: 'ann', address: '1 Main Street', lines: [{ sku: 'mug', quantity: 1 }] }
 
 /** Runs a test against a simulated cluster, on virtual time. */
-async function withShop(test: (app: App) => Promise<void>): Promise<void> {
+async function withShop(test: (app: App, sleep: (duration: '10s') => Promise<void>) => Promise<void>): Promise<void> {
   const cluster = simulate({ seed: 1, nodes: 1 })
   await cluster.run(async () => {
     await shop.migrate(cluster.db)
     await cluster.host({ name: 'shop', modules: [shop] })
-    await test(await cluster.app({ name: 'shop' }))
+    await test(await cluster.app({ name: 'shop' }), cluster.clock.sleep)
   })
   await cluster.verify()
 }
@@ -34,5 +34,26 @@ it('gives the money and the stock back if the carrier refuses the parcel', { tim
     await expect(run.result()).rejects.toThrow('no delivery')
     expect(await app.entity(shop.Account, 'ann').query('balance')).toBe(WELCOME_CENTS)
     expect(await app.entity(shop.Stock, 'mug').query('available')).toBe(INITIAL_STOCK)
+  }),
+)
+
+it('does not restock a product whose last units a declined order has only reserved', { timeout: 60_000 }, () =>
+  withShop(async (app, sleep) => {
+    const lamps = app.entity(shop.Stock, 'lamp')
+    await lamps.reserve(INITIAL_STOCK - 1)
+    const run = await app.start(shop.checkout, { ...ORDER, lines: [{ sku: 'lamp', quantity: 1 }] })
+    await expect(run.result()).rejects.toThrow('NO_FUNDS')
+    await sleep('10s')
+    expect(await lamps.query('available')).toBe(1)
+  }),
+)
+
+it('does not overfill the stock if an order is undone after a restock', { timeout: 60_000 }, () =>
+  withShop(async (app, sleep) => {
+    const mugs = app.entity(shop.Stock, 'mug')
+    await mugs.reserve(INITIAL_STOCK)
+    await sleep('10s')
+    await mugs.release(INITIAL_STOCK)
+    expect(await mugs.query('available')).toBe(INITIAL_STOCK)
   }),
 )

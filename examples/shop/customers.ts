@@ -1,7 +1,8 @@
 import type { Holdfast } from 'holdfast'
-import { table } from 'holdfast/tables'
+import { table, UniqueViolationError } from 'holdfast/tables'
 import { z } from 'zod'
 import { Customer } from './catalog.js'
+import { hashPassword } from './passwords.js'
 import { startSession } from './sessions.js'
 
 /** An index compares exact values, so addresses are stored and looked up in lower case. */
@@ -26,4 +27,15 @@ export function signUp(db: Holdfast, customer: z.infer<typeof CustomerRow>): Pro
     await customers.in(tx).insert(customer)
     return startSession(tx, customer.name)
   })
+}
+
+/** Adds the customer whom the login form suggests, unless her name or address is taken. */
+export async function addDemoCustomer(db: Holdfast): Promise<void> {
+  try {
+    await customers
+      .in(db)
+      .insert({ name: 'ann', email: 'ann@example.com', passwordHash: await hashPassword('desk-goods') })
+  } catch (error) {
+    if (!(error instanceof UniqueViolationError)) throw error
+  }
 }

@@ -1,8 +1,8 @@
+// The shop in a server process of its own. `npm start` deploys app.ts instead.
 import { createApp } from 'holdfast/app'
 import { startLocalCluster } from 'holdfast-server/testing'
 import * as shop from './app.js'
-import { customers } from './customers.js'
-import { hashPassword } from './passwords.js'
+import { addDemoCustomer } from './customers.js'
 import { createServer } from './server.js'
 import { startTracing } from './tracing.js'
 
@@ -18,7 +18,7 @@ try {
   await using cluster = await startLocalCluster({ nodes: 3 })
   const { db } = cluster
   await shop.migrate(db)
-  await customers.in(db).put({ name: 'ann', email: 'ann@example.com', passwordHash: await hashPassword('desk-goods') })
+  await addDemoCustomer(db)
   await using app = await createApp(db, { name: 'shop', modules: [shop], tracing: tracer !== undefined })
   await using server = createServer(db, app)
   const url = await server.listen({ host: '127.0.0.1', port: Number(process.env.PORT ?? 7800) })

@@ -24,12 +24,16 @@ export const Stock = entity(
         ctx.emit('changed', -quantity)
         if (ctx.state.available === 0) ctx.setTimer('restock', RESTOCK_DELAY)
       },
-      release: (ctx, quantity: number) => ctx.emit('changed', quantity),
+      release(ctx, quantity: number) {
+        // A restock may have replaced these units meanwhile.
+        const missing = INITIAL_STOCK - ctx.state.available
+        if (missing > 0) ctx.emit('changed', Math.min(quantity, missing))
+      },
     },
     timers: {
       restock(ctx) {
-        const missing = INITIAL_STOCK - ctx.state.available
-        if (missing > 0) ctx.emit('changed', missing)
+        // The order that took the last units may have been undone.
+        if (ctx.state.available === 0) ctx.emit('changed', INITIAL_STOCK)
       },
     },
     views: { available: (state) => state.available },

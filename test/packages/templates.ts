@@ -99,17 +99,16 @@ function projectSuite(name: SmallTemplate): void {
   })
 
   it('serves its page after npm start, and stops on Ctrl-C', async () => {
-    expect(await fetchPageAfterStart(project, name)).toContain(`<title>${TITLES[name]}`)
+    expect(await fetchPageAfterStart(project)).toContain(`<title>${TITLES[name]}`)
   })
 }
 
-async function fetchPageAfterStart(project: Project, name: TemplateName): Promise<string> {
-  const isDeployed = TEMPLATES[name].scripts.start.startsWith('holdfast dev')
-  const args = isDeployed ? ['start', '--', '--port', '0', '--nodes', '1'] : ['start']
+async function fetchPageAfterStart(project: Project): Promise<string> {
+  const args = ['start', '--', '--port', '0', '--nodes', '1']
   // The process group stands for a terminal, which sends Ctrl-C to all of its processes.
   const npm = spawn('npm', args, {
     cwd: join(project.path, 'my-app'),
-    env: { ...project.env, PORT: '0' },
+    env: project.env,
     detached: true,
   })
   const closed = once(npm, 'close')
@@ -119,9 +118,9 @@ async function fetchPageAfterStart(project: Project, name: TemplateName): Promis
       output += chunk
     })
   try {
-    await vi.waitUntil(() => /is active|Shop at|error/i.test(output) || npm.exitCode !== null, LONG)
+    await vi.waitUntil(() => /is active|error/i.test(output) || npm.exitCode !== null, LONG)
     expect(output).not.toMatch(/warning|error/i)
-    const [, url] = /(?:my-app serves HTTP|Shop) at (\S+)/.exec(output)!
+    const [, url] = /my-app serves HTTP at (\S+)/.exec(output)!
     return await (await fetch(url!)).text()
   } finally {
     if (npm.exitCode === null) process.kill(-npm.pid!, 'SIGINT')

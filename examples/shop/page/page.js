@@ -12,6 +12,15 @@ const REASONS = {
   DEADLINE_EXCEEDED: 'The order timed out.',
   NOT_CONFIRMED: 'The order was not confirmed in time.',
 }
+/** What the page says for the code of a refusal. */
+const PROBLEMS = {
+  EMPTY_CART: 'Your cart is empty.',
+  TOO_MANY_ITEMS: 'A cart can hold up to 99 of a product.',
+  TOO_MANY_ORDERS: 'Too many orders have come from your network. Try again in a minute.',
+  INVALID_ARGUMENT: 'Please check what you have entered.',
+  FINISHED: 'This order has already ended.',
+}
+const UNREACHABLE = 'The shop cannot be reached, so that may not have arrived.'
 const ORDERS_PER_PAGE = 4
 const POLL_MS = 1_000
 
@@ -20,19 +29,18 @@ const money = (cents) => (cents / 100).toLocaleString('en', { style: 'currency',
 const runPath = (id) => `-/runs/checkout/${encodeURIComponent(id)}`
 
 let user
-let products = []
-let cart = { lines: [] }
+let lastClickedSku
 let cartStream
 let orders = {}
 /** The cursors that led to the current page of orders. */
 let cursors = []
 
 async function request(path, init) {
-  const response = await fetch(`/api/${path}`, init)
+  const response = await fetch(`/api/${path}`, { signal: AbortSignal.timeout(15_000), ...init })
   // The session has ended, so go back to the login form.
   if (response.status === 401 && user !== undefined) location.reload()
   const body = response.status === 204 ? null : await response.json()
-  if (!response.ok) throw Object.assign(new Error(), body)
+  if (!response.ok) throw Object.assign(new Error(), body, { status: response.status })
   return body
 }
 
@@ -45,37 +53,50 @@ function post(path, body, headers) {
   })
 }
 
+/** Holdfast's routes answer with a code, and the shop's own with a sentence. */
+function problemOf({ status, code, message }) {
+  if (status === undefined || status >= 500) return UNREACHABLE
+  if (code === undefined) return message
+  // If an access rule throws a `RejectedError`, as the quota does, the denial's message is that code.
+  return PROBLEMS[code === 'PERMISSION_DENIED' ? message : code] ?? 'That did not work. Please try again.'
+}
+
 function element(tag, properties, ...children) {
   const node = Object.assign(document.createElement(tag), properties)
   node.append(...children)
   return node
 }
 
-function changeQuantity(sku, by) {
-  const quantity = cart.lines.find((line) => line.sku === sku)?.quantity ?? 0
-  return post(`cart/${encodeURIComponent(user)}/setQuantity`, [sku, quantity + by])
+function addButton(sku, count, label, ariaLabel) {
+  function onclick(click) {
+    // Quick clicks all count, unless another product has moved under the pointer.
+    if (click.detail > 1 && sku !== lastClickedSku) return
+    lastClickedSku = sku
+    return post(`cart/${encodeURIComponent(user)}/add`, [sku, count])
+  }
+  return element('button', { onclick, ariaLabel, className: 'repeats' }, label)
 }
 
-function productCard({ sku, name, cents, warehouse, available }) {
-  return element(
+/** Cards and rows are made once and then updated, because a click is lost if its button is replaced meanwhile. */
+function addProduct({ sku, name, cents }) {
+  const card = element(
     'li',
-    { innerHTML: `<svg viewBox="0 0 48 48" aria-hidden="true"><path d="${DRAWINGS[sku]}"/></svg>` },
+    { id: `card-${sku}`, innerHTML: `<svg viewBox="0 0 48 48" aria-hidden="true"><path d="${DRAWINGS[sku]}"/></svg>` },
     element('h3', {}, name),
-    element('small', {}, `${available} in stock in ${warehouse}`),
+    element('small'),
     element('span', {}, money(cents)),
-    element('button', { onclick: () => changeQuantity(sku, 1), disabled: available === 0 }, 'Add to cart'),
+    addButton(sku, 1, 'Add to cart'),
   )
-}
-
-function cartRow({ sku, quantity }) {
-  return element(
+  const row = element(
     'li',
-    {},
-    element('span', {}, products.find((product) => product.sku === sku).name),
-    element('button', { onclick: () => changeQuantity(sku, -1), ariaLabel: 'Remove one' }, '−'),
-    quantity,
-    element('button', { onclick: () => changeQuantity(sku, 1), ariaLabel: 'Add one' }, '+'),
+    { id: `row-${sku}`, hidden: true },
+    element('span', {}, name),
+    addButton(sku, -1, '−', 'Remove one'),
+    element('output'),
+    addButton(sku, 1, '+', 'Add one'),
   )
+  byId('products').append(card)
+  byId('cart').append(row)
 }
 
 function orderRow({ runId, cents, status, trackingNumbers }) {
@@ -90,7 +111,7 @@ function orderRow({ runId, cents, status, trackingNumbers }) {
       element('button', { onclick: () => post(`${runPath(runId)}/cancel`) }, 'Cancel'),
     )
   } else if (status === 'confirmed') note.append(`Tracking: ${trackingNumbers.join(', ')}`)
-  else request(`${runPath(runId)}/result?wait=1m`).catch((error) => note.append(reasonOf(error)))
+  else request(`${runPath(runId)}/result?wait=10s`).catch((error) => note.append(reasonOf(error)))
   return row
 }
 
@@ -99,17 +120,24 @@ function reasonOf(error) {
 }
 
 async function refreshStockAndBalance() {
-  products = await request('products')
-  byId('products').replaceChildren(...products.map(productCard))
+  for (const product of await request('products')) {
+    const { sku, available, warehouse } = product
+    if (byId(`card-${sku}`) === null) addProduct(product)
+    byId(`card-${sku}`).querySelector('small').textContent = `${available} in stock in ${warehouse}`
+    byId(`card-${sku}`).querySelector('button').disabled = available === 0
+  }
   byId('balance').textContent =
     `${user} · ${money(await request(`account/${encodeURIComponent(user)}/balance`))} credit`
 }
 
-function drawCart(contents) {
-  cart = contents
-  byId('cart').replaceChildren(...cart.lines.map(cartRow))
-  byId('pay').textContent = `Check out · ${money(cart.cents)}`
-  byId('pay').disabled = cart.lines.length === 0
+function drawCart({ lines, cents }) {
+  for (const row of byId('cart').children) {
+    const line = lines.find(({ sku }) => row.id === `row-${sku}`)
+    row.hidden = line === undefined
+    row.querySelector('output').value = line?.quantity ?? 0
+  }
+  byId('pay').textContent = `Check out · ${money(cents)}`
+  byId('pay').disabled = lines.length === 0
 }
 
 function ordersPath() {
@@ -126,7 +154,6 @@ async function refreshOrders() {
   if (JSON.stringify(page) === JSON.stringify(orders)) return
   orders = page
   byId('orders').replaceChildren(...orders.rows.map(orderRow))
-  await refreshStockAndBalance()
 }
 
 function turnPage(newCursors) {
@@ -135,40 +162,57 @@ function turnPage(newCursors) {
   return refreshOrders()
 }
 
-async function pollOrders() {
-  try {
-    if (!document.hidden) await refreshOrders()
-  } finally {
-    setTimeout(pollOrders, POLL_MS)
-  }
-}
-
-/** A browser has only six connections per origin, so hidden tabs give theirs up. */
-function watchCartWhileVisible() {
-  cartStream?.close()
-  if (document.hidden) return
+function watchCart() {
+  // A stream reconnects by itself after a network error, but not after an error status.
+  if (cartStream !== undefined && cartStream.readyState !== EventSource.CLOSED) return
   cartStream = new EventSource(`/api/cart/${encodeURIComponent(user)}/contents`)
   cartStream.onmessage = ({ data }) => drawCart(JSON.parse(data))
 }
 
-async function enter({ name }) {
-  user = name
+async function refresh() {
+  user ??= (await request('session')).name
   await refreshStockAndBalance()
   byId('account').hidden = byId('shop').hidden = false
-  document.addEventListener('visibilitychange', watchCartWhileVisible)
-  watchCartWhileVisible()
-  await pollOrders()
+  if (!document.hidden) watchCart()
+  await refreshOrders()
 }
 
+async function poll() {
+  try {
+    if (!document.hidden) await refresh()
+    byId('offline').hidden = true
+  } catch ({ status }) {
+    byId('offline').hidden = status === 401
+    if (status === 401) return byId('welcome').removeAttribute('hidden')
+  }
+  setTimeout(poll, POLL_MS)
+}
+
+/** A form is not sent again while it waits for its answer. */
 function onSubmit(id, submit) {
-  byId(id).onsubmit = (event) => {
+  let isSending = false
+  byId(id).onsubmit = async (event) => {
     event.preventDefault()
-    submit(Object.fromEntries(new FormData(event.target)))
+    if (isSending) return
+    isSending = true
+    await submit(Object.fromEntries(new FormData(event.target))).finally(() => {
+      isSending = false
+    })
   }
 }
 
+/** The second click of a double click can come after the answer to the first, and hit another button. */
+function ignoreSecondClick(click) {
+  if (click.detail < 2 || !click.target.matches('button:not(.repeats)')) return
+  click.preventDefault()
+  click.stopPropagation()
+}
+
 const reload = () => location.reload()
-addEventListener('unhandledrejection', ({ reason }) => byId('error').replaceChildren(reason.message))
+addEventListener('click', ignoreSecondClick, { capture: true })
+addEventListener('unhandledrejection', ({ reason }) => byId('error').replaceChildren(problemOf(reason)))
+// A browser has only six connections per origin, so hidden tabs give theirs up.
+document.addEventListener('visibilitychange', () => document.hidden && cartStream?.close())
 onSubmit('login', (fields) => post('session', fields).then(reload))
 onSubmit('signup', (fields) => post('customers', fields).then(reload))
 onSubmit('checkout', async () => {
@@ -180,4 +224,4 @@ byId('logout').onclick = () => request('session', { method: 'DELETE' }).then(rel
 byId('status').onchange = () => turnPage([])
 byId('newer').onclick = () => turnPage(cursors.slice(0, -1))
 byId('older').onclick = () => turnPage([...cursors, orders.cursor])
-request('session').then(enter, () => byId('welcome').removeAttribute('hidden'))
+await poll()

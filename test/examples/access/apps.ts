@@ -161,6 +161,7 @@ const TEMPLATES_AND_EXAMPLES: ExposingApp[] = [
       return { cart: victim, account: victim, checkout: (await cart.checkOut!('Pune')) as string }
     },
     inputs: {
+      'cart.call.add': ['mug', 1],
       'cart.call.setQuantity': ['mug', 1],
       'cart.call.checkOut': ['Oslo'],
       'checkout.start': { customer: 'ann', address: 'Oslo', lines: [{ sku: 'pencils', quantity: 1 }] },
