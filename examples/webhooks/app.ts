@@ -1,6 +1,6 @@
 // The service as a deployed app: its HTTP API, and the page.
 import { defineApp, expose } from 'holdfast/app'
-import { listDeliveries, replay } from './log.js'
+import { CURSOR, listDeliveries, replay } from './log.js'
 import { authenticate, isDevelopment } from './login.js'
 import { Account, deliver } from './webhooks.js'
 
@@ -29,7 +29,9 @@ export default defineApp({
 
     if (route === 'GET /deliveries') {
       const status = searchParams.has('failed') ? 'failed' : undefined
-      return Response.json({ account, deliveries: await listDeliveries(app, account, status) })
+      const cursor = searchParams.get('cursor') ?? undefined
+      if (cursor && !CURSOR.test(cursor)) return new Response('Send the cursor of the page before', { status: 400 })
+      return Response.json({ account, ...(await listDeliveries(app, account, { status, cursor })) })
     }
 
     const [, replayed] = /^POST \/deliveries\/([\w-]{1,100})\/replay$/.exec(route) ?? []

@@ -18,13 +18,19 @@ interface Post {
   readonly signal: AbortSignal
 }
 
+export interface Answer {
+  readonly status: number
+  /** The header `Retry-After`. */
+  readonly retryAfter?: string | undefined
+}
+
 export const internet = {
-  /** Resolves with the status of the response. It follows no redirect. */
-  post(url: string, { headers, body, signal }: Post): Promise<number> {
+  /** It follows no redirect. */
+  post(url: string, { headers, body, signal }: Post): Promise<Answer> {
     const [client, agent] = new URL(url).protocol === 'https:' ? [https, httpsAgent] : [http, httpAgent]
     return new Promise((resolve, reject) => {
       const request = client.request(url, { method: 'POST', headers, agent, signal }, (response) => {
-        resolve(response.statusCode ?? 0)
+        resolve({ status: response.statusCode ?? 0, retryAfter: response.headers['retry-after'] })
         // A body that is still arriving may never end. After a short one, the connection can be used again.
         response.resume()
         setImmediate(() => response.complete || response.destroy())

@@ -347,7 +347,9 @@ const ATTACKS: Attack[] = [
       const eve = site.attacker(bearer(KEYS.eve))
       let accepted = 0
       for (let round = 0; round < REQUESTS / 10; round++) {
-        const adding = Array.from({ length: 10 }, () => eve.send('POST', '/account/eve/addEndpoint', [url]))
+        const adding = Array.from({ length: 10 }, (_, n) =>
+          eve.send('POST', '/account/eve/addEndpoint', [`${url}?${n}`]),
+        )
         const added = (await Promise.all(adding)).filter(({ ok }) => ok)
         accepted += added.length
         await eve.expectOk('POST', '/account/eve/publish', ['paid', {}])

@@ -1,10 +1,14 @@
+import { once } from 'node:events'
 import { cpSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { CliProcess } from '../cli/cli-process.js'
 import { root } from '../conventions/project.js'
 import { CHROMIUM, launchChromium } from '../support/chromium.js'
+import { doubleClick, expectToFit, Outage, SCREENS } from '../support/page-checks.js'
 import { ProjectFolder } from '../support/project-folder.js'
 
 const LONG_WAIT = { timeout: 60_000 }
@@ -19,6 +23,7 @@ describe.skipIf(CHROMIUM === undefined)('the page of the template webhooks (need
   let browser: Browser
   let page: Page
   let url: string
+  let outage: Outage
 
   const rowsWith = (...texts: string[]) =>
     texts.reduce((rows, hasText) => rows.filter({ hasText }), page.locator('#deliveries tr'))
@@ -38,6 +43,7 @@ describe.skipIf(CHROMIUM === undefined)('the page of the template webhooks (need
     page.on('pageerror', (error) => pageErrors.push(error))
     url = (await dev.until(/webhooks serves HTTP at (\S+)/))[1]!
     await dev.until(/release 1 of webhooks is active/)
+    outage = await Outage.of(page)
     await page.goto(url)
   })
   afterAll(async () => {
@@ -48,7 +54,11 @@ describe.skipIf(CHROMIUM === undefined)('the page of the template webhooks (need
 
   it('delivers to a healthy endpoint, while those that are down, gone or internal get nothing', async () => {
     const tries = ['200', '503', '410'].map((status) => new URL(`/try/${status}`, url).href)
-    for (const endpoint of [...tries, 'http://169.254.169.254/']) {
+    // Under `holdfast dev`, the only internal addresses that are allowed are 127.0.0.1 and ::1.
+    const internal = createServer((_, response) => response.end()).listen(0, '127.0.0.2')
+    onTestFinished(() => void internal.close())
+    await once(internal, 'listening')
+    for (const endpoint of [...tries, `http://127.0.0.2:${(internal.address() as AddressInfo).port}/`]) {
       await page.fill('#url', endpoint)
       await page.getByText('Add endpoint').click()
       await page.locator('#endpoints').getByText(endpoint).waitFor()
@@ -58,7 +68,8 @@ describe.skipIf(CHROMIUM === undefined)('the page of the template webhooks (need
     await expectRows(1, '/try/503', 'order.placed', 'answered 503', 'Retry now')
     await expectRows(4, '/try/503', 'queued')
     await expectRows(5, '/try/410', 'failed')
-    await expectRows(1, '169.254', 'no public address')
+    await expectRows(4, '/try/410', 'the endpoint is disabled')
+    await expectRows(1, '127.0.0.2', 'no public address')
     if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, 'webhooks.png') })
   })
 
@@ -66,8 +77,10 @@ describe.skipIf(CHROMIUM === undefined)('the page of the template webhooks (need
     const log = async () =>
       (await fetch(new URL('/deliveries?failed', url))).json() as Promise<{ deliveries: object[] }>
     const clickedMs = Date.now()
+    await page.getByRole('button', { name: 'Enable' }).click()
+    await page.getByText('(disabled)').waitFor({ state: 'hidden' })
     await rowsWith('/try/410', 'order.paid').getByText('Replay').click()
-    const replayed = { type: 'order.paid', startedAt: expect.toSatisfy((ms: number) => ms >= clickedMs) }
+    const replayed = { type: 'order.paid', failures: 2, attemptedAt: expect.toSatisfy((ms: number) => ms >= clickedMs) }
     await expect.poll(async () => (await log()).deliveries[0], LONG_WAIT).toMatchObject(replayed)
   })
 
@@ -76,6 +89,56 @@ describe.skipIf(CHROMIUM === undefined)('the page of the template webhooks (need
     // The first delivery notices that at its next attempt, which comes within a minute.
     await expectRows(5, 'the endpoint has been removed', 'failed')
     expect(pageErrors).toEqual([])
+  })
+
+  describe.each(SCREENS)('on a $screen', ({ screen, viewport }) => {
+    const button = (name: string) => page.getByRole('button', { name })
+    const endpoints = () => expect.poll(() => page.locator('#endpoints tr').count(), LONG_WAIT)
+    beforeAll(() => page.setViewportSize(viewport))
+
+    it('acts once for each double click', async () => {
+      const posts: string[] = []
+      page.on('request', (request) => request.method() === 'POST' && posts.push(request.url().split('/').at(-1)!))
+      const before = await page.locator('#endpoints tr').count()
+      await page.fill('#url', new URL(`/try/200?${screen}`, url).href)
+      await doubleClick(button('Add endpoint'))
+      await endpoints().toBe(before + 1)
+      await doubleClick(button('Enable'))
+      await page.getByText('(disabled)').waitFor({ state: 'hidden' })
+      await doubleClick(page.locator('#publish'))
+      await expectRows(1, `?${screen}`, 'order.arrived', 'completed')
+      await expectToFit(page, 'webhooks')
+      await page.check('#failed')
+      await expectRows(0, 'completed')
+      const replayed = page.waitForResponse(/replay/)
+      await doubleClick(button('Replay').first())
+      await replayed
+      await page.uncheck('#failed')
+      await doubleClick(page.locator('#endpoints tr', { hasText: '/try/200' }).getByText('Remove').first(), () =>
+        endpoints().toBe(before),
+      )
+      await page.waitForResponse(/deliveries/)
+      expect(posts).toEqual(['addEndpoint', 'addEndpoint', ...Array(5).fill('publish'), 'replay', 'removeEndpoint'])
+      expect(await page.textContent('#error')).toBe('')
+    })
+  })
+
+  it('pages through the log', async () => {
+    await page.click('#older')
+    await page.locator('#newer:enabled').waitFor()
+    await expectRows(0, '?phone', 'order.arrived')
+    await page.click('#newer')
+    await expectRows(1, '?phone', 'order.arrived')
+  })
+
+  it('explains a refusal and an outage in words', async () => {
+    await page.fill('#url', 'ftp://127.0.0.1/')
+    await page.getByText('Add endpoint').click()
+    await page.getByText('A URL must begin with').waitFor()
+    await outage.begin()
+    await page.locator('#offline').waitFor()
+    outage.end()
+    await page.locator('#offline').waitFor({ state: 'hidden' })
   })
 
   it('answers 404 for a delivery that does not exist', async () => {

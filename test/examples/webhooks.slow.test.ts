@@ -22,7 +22,9 @@ describe('a delivery', () => {
   async function costsAt(eventsPerSecond: number, events: number) {
     const cluster = simulate({ seed: 1, nodes: 1 })
     const { clock } = cluster
-    const post = vi.spyOn(internet, 'post').mockImplementation(() => clock.sleep(RESPONSE_MS).then(() => 200))
+    const post = vi
+      .spyOn(internet, 'post')
+      .mockImplementation(() => clock.sleep(RESPONSE_MS).then(() => ({ status: 200 })))
     const commits = vi.spyOn(CommitBatcher.prototype, 'addTransition')
     const writes = vi.spyOn(Fence.prototype, 'commit')
     onTestFinished(() => void vi.restoreAllMocks())
@@ -89,7 +91,7 @@ describe('a request to an endpoint', () => {
     await once(server, 'listening')
     const closed = once(server, 'connection').then(([socket]) => new Promise((done) => socket.on('close', done)))
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
-    const outcome = await internet.post(url, { headers: {}, body: '{}', signal }).catch(String)
+    const outcome = await internet.post(url, { headers: {}, body: '{}', signal }).then(({ status }) => status, String)
     await closed
     return outcome
   }

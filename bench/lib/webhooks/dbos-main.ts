@@ -67,7 +67,7 @@ async function post(id: string, endpoint: string, body: string): Promise<number>
     'webhook-timestamp': String(Math.floor(now.getTime() / 1_000)),
     'webhook-signature': new Webhook(target.secret).sign(id, now, body),
   }
-  return internet.post(target.url, { headers, body, signal: DBOS.stepStatus.timeoutSignal })
+  return (await internet.post(target.url, { headers, body, signal: DBOS.stepStatus.timeoutSignal })).status
 }
 
 const app = new Hono()

@@ -50,7 +50,7 @@ export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'auction' | 
       // Nobody has been given a key.
       await page.fill('#key', 'a guess')
       await page.getByText('Sign in').click()
-      await page.getByText('Send your API key').waitFor()
+      await page.getByText('That API key is not valid.').waitFor()
       expect(await statusOf(page, '/account/acme/endpoints')).toBe(403)
     },
   },
