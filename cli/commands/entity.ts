@@ -303,7 +303,7 @@ function reportNotFound(context: Context, { type, id }: EntityName): void {
 async function noteMissingHistory(terminal: Terminal, { db, key, createdRevision }: LocatedEntity): Promise<void> {
   for await (const { revision } of rowsOldestFirst(db, key, { limit: 1 })) {
     if (createdRevision === null || revision <= createdRevision) return
-    const advice = 'to keep commits longer than the default of a day, set retention next to initialState'
+    const advice = 'to keep commits for longer, raise or remove the retention of the type'
     terminal.note(`the commits before ${revision} have expired or were erased; ${advice}\n`)
   }
 }

@@ -158,6 +158,21 @@ describe('an app stays awake', () => {
       expect((await platform.status()).reason).toBe('it will wake for a timer or message of note/a')
     }))
 
+  it('until a shorter retention reaches its existing entities, and then not before that has passed', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(exporting(note()))
+      await touch(platform)
+      await setStopped(platform.context(), true)
+      const { manifest } = await platform.deploy(exporting(note({ retention: '4h' })))
+      const due = await new DueReader(platform.db, APP).nextDue(manifest, await readRegistry(platform.db, APP), 1)
+      expect(due).toEqual({ atMs: 0, reason: 'applying the new retention of note' })
+      await setStopped(platform.context(), false)
+      await platform.untilAsleep()
+      const { reason, wakeAt } = await platform.status()
+      expect(reason).toBe('it will wake for deleting expired data of note')
+      expect(wakeAt! - platform.clock.wallMs()).toBeGreaterThan(4 * HOUR_MS)
+    }))
+
   it('for a caller that waits for a result, and for a task that no release has', () =>
     withRunner(async (platform, machine) => {
       const { load, settings } = new Model(platform.cluster).program()

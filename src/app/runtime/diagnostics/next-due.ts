@@ -11,6 +11,7 @@ import { hasIndexWork } from '../../model/entity/indexes/progress.js'
 import {
   type EntityTypeRow,
   keys,
+  type LifetimeKind,
   parseBusyKey,
   parseRetentionKey,
   parseStatusKey,
@@ -19,10 +20,11 @@ import {
   type ShardKey,
   type ShardRecord,
 } from '../../model/entity/rows.js'
+import { protectedUntilMs } from '../../model/entity/shard/lifetimes.js'
 import { lanesIn } from '../../model/entity/shard/listing.js'
 import { functionVersionOf } from '../../model/workflow/api/task-label.js'
 import { isFinished } from '../../model/workflow/state/run.js'
-import { needsExpiryBackfill } from '../owner/log-cleaner.js'
+import { needsExpiryBackfill } from '../owner/changed-lifetimes.js'
 import type { Registry } from '../routing/registry.js'
 import { readConsumer } from '../storage/inspect/consumers.js'
 import { readShardRecords, shardsOf } from '../storage/inspect/lists.js'
@@ -39,6 +41,8 @@ export interface DeclaredType extends EntityTypeRow {
   readonly type: string
   /** The age at which commits or finished runs are deleted, or null if they never are. */
   readonly retentionMs: number | null
+  /** The `retention` of an entity type. It is missing if that is `'forever'`, and in releases of 0.8.0. */
+  readonly historyMs?: number
   /** The idle time after which an entity is deleted, or null if it never is. */
   readonly expireAfterMs: number | null
 }
@@ -63,6 +67,8 @@ interface ShardWork {
   readonly due: Due
   /** The time from which the oldest data that can expire counts its age. */
   readonly oldestMs: number
+  /** Until this time, the longer retention of an earlier release keeps all that data. */
+  readonly protectedUntilMs: number
   /** The generation with whose code all open runs have been replayed. It is Infinity without open runs. */
   readonly replayedGeneration: number
 }
@@ -98,7 +104,8 @@ export class DueReader {
           shards.splice(0, CONCURRENT_SHARDS).map((shard) => this.#readShard(type, shard)),
         )
         for (const work of works.filter((each) => each !== null)) {
-          due = earliest(due, work.due, { atMs: work.oldestMs + keptMs, reason })
+          const atMs = Math.max(work.oldestMs + keptMs, work.protectedUntilMs + RETENTION_SLACK_MS)
+          due = earliest(due, work.due, { atMs, reason })
           if (hasFunction && work.replayedGeneration < generation) due = earliest(due, replaying)
         }
       }
@@ -121,10 +128,11 @@ export class DueReader {
   }
 
   /** Reads the record before the indexes, because index entries move only from the record into rows. */
-  async #readShard({ type, category, expireAfterMs }: DeclaredType, shard: ShardKey): Promise<ShardWork | null> {
+  async #readShard(declared: DeclaredType, shard: ShardKey): Promise<ShardWork | null> {
+    const { type, category, expireAfterMs, historyMs } = declared
     const record = await this.#db.get<ShardRecord>(keys.shardRecord(shard))
     if (record === undefined) return null
-    const stamp = `${record.claimId} ${record.sequence} ${expireAfterMs}`
+    const stamp = `${record.claimId} ${record.sequence} ${expireAfterMs} ${historyMs}`
     const name = `${shard.type}/${shard.number}`
     const known = this.#shards.get(name)
     if (known?.stamp === stamp) return known
@@ -140,10 +148,16 @@ export class DueReader {
       lacksExpiryTimers(record, expireAfterMs)
         ? { atMs: 0, reason: `applying the new expireAfter of ${type}` }
         : NOTHING_DUE,
+      lacksRetentionEntries(record, historyMs)
+        ? { atMs: 0, reason: `applying the new retention of ${type}` }
+        : NOTHING_DUE,
       timer ? dueOfTimerEntry(timer, { type, category }) : NOTHING_DUE,
     )
     const oldestMs = Math.min(...[expiring, ...ended].flatMap((entry) => entry?.ms ?? []))
-    const work = { stamp, due, oldestMs, replayedGeneration: replayedGenerationOf(record) }
+    const protectedUntil = (kind: LifetimeKind, entry: { ms: number } | null) =>
+      entry === null ? Number.POSITIVE_INFINITY : protectedUntilMs(record.lifetimes, kind, entry.ms)
+    const untilMs = Math.min(protectedUntil('remains', expiring), ...ended.map((run) => protectedUntil('history', run)))
+    const work = { stamp, due, oldestMs, protectedUntilMs: untilMs, replayedGeneration: replayedGenerationOf(record) }
     this.#shards.set(name, work)
     return work
   }
@@ -178,6 +192,15 @@ function dueOfTimerEntry(
 /** Whether a release has added or shortened `expireAfter`, and no host has set the timers of existing entities yet. */
 function lacksExpiryTimers(record: ShardRecord, expireAfterMs: number | null): boolean {
   return expireAfterMs !== null && Boolean(record.lastCommitAt) && needsExpiryBackfill({ expireAfterMs }, record)
+}
+
+/** Whether a release has shortened `retention`, and no host has listed the logs of existing entities for it yet. */
+function lacksRetentionEntries(
+  { lifetimes, lastCommitAt }: ShardRecord,
+  historyMs = Number.POSITIVE_INFINITY,
+): boolean {
+  if (lifetimes === undefined || !lastCommitAt) return false
+  return lifetimes.reindexFromMs !== undefined || historyMs < (lifetimes.retentionMs ?? Number.POSITIVE_INFINITY)
 }
 
 /** Returns the age at which a type's data wakes its app. A dropped consumer may hold it for its `retentionHold`. */

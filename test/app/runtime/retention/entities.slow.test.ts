@@ -10,6 +10,7 @@ function cartOf(name: string, options: { expireAfter?: Duration; isIndexed?: boo
     name,
     {
       shards: 1,
+      retention: '1d',
       ...expiry,
       initialState: () => ({ item: '' }),
       events: {

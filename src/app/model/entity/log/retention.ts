@@ -12,7 +12,7 @@ const DELETED_LOG_RETENTION_MS = 86_400_000
 const INTERVALS_PER_RETENTION = 4
 
 /** Returns the age at which commits expire. With `retention: 'forever'`, it applies only to deleted entities. */
-export function commitLifetimeMs({ retentionMs }: EntityDefinition): number {
+export function commitLifetimeMs({ retentionMs }: Pick<EntityDefinition, 'retentionMs'>): number {
   return Number.isFinite(retentionMs) ? retentionMs : DELETED_LOG_RETENTION_MS
 }
 

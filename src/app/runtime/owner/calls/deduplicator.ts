@@ -40,6 +40,12 @@ import { type LogPosition, RecentCalls } from './recent-calls.js'
 
 /** While a search is running, recent call ids are forgotten only once in this many sweeps. */
 const SWEEPS_PER_ROTATION_IN_SEARCH = 15
+/**
+ * A user's key such as `job@3` only looks as if it had a time, so the search for it would read the whole log. Its record
+ * keeps it as long as any other key. The log matters only for an attempt that 0.8.0 has run, and by default 0.8.0 has
+ * kept no commit for this long.
+ */
+const DEFAULT_KEY_SEARCH_MS = 3 * 86_400_000
 const REFUSED_CALLS_MAX = 10_000
 /** How long a refusal postpones log trimming. The sender retries much sooner, and each refusal renews the hold. */
 const LOG_HOLD_MS = 30_000
@@ -69,7 +75,7 @@ export interface DeduplicatedEntity {
   readonly key: EntityKey
   readonly committed: number
   readonly shard: Pick<ShardServices, 'read' | 'nowMs'> & {
-    readonly definition: { readonly retentionMs: number }
+    readonly definition: { readonly retentionMs: number; readonly hasDefaultRetention?: boolean }
     readonly host: { readonly ports: Pick<AppPorts, 'db' | 'limits'> }
     readonly fence: { readonly summary: Required<Pick<StoredShardSummary, 'erasedAt' | 'tombstonedAt'>> }
     readonly commits: { afterCommit(action: () => void): void }
@@ -210,7 +216,9 @@ export class CallDeduplicator {
       this.#nextSearch = null
       if (next.length > 0) this.#search(next)
     }
-    const search = () => searchEarlierCalls(shard.host.ports, { key, upToRevision: this.#entity.committed }, lookups)
+    const recordedFromMs = shard.definition.hasDefaultRetention ? shard.nowMs() - DEFAULT_KEY_SEARCH_MS : 0
+    const search = () =>
+      searchEarlierCalls(shard.host.ports, { key, upToRevision: this.#entity.committed, recordedFromMs }, lookups)
     const done = () => {
       for (const { callbacks } of searches) callbacks.done()
       startNext()

@@ -42,6 +42,8 @@ export interface SearchResult {
 interface SearchedLog {
   readonly key: EntityKey
   readonly upToRevision: number
+  /** Earlier commits are not searched for a call that has an idempotency record. */
+  readonly recordedFromMs: number
 }
 
 interface ScanRequest {
@@ -114,12 +116,15 @@ function rulesOut(scan: Scan, { id, issuedAt }: Call, lookup: CallLookup): boole
  */
 async function scanLog(
   { db, limits }: SearchPorts,
-  { key, upToRevision }: SearchedLog,
+  { key, upToRevision, recordedFromMs }: SearchedLog,
   { calls, afterRevision, found }: ScanRequest,
 ): Promise<Scan> {
   let scan: Scan = { fromRevision: upToRevision + 1, afterMs: Number.POSITIVE_INFINITY, erasedCalls: new Set() }
   const wanted = new Set(calls.map(({ id }) => id))
-  const issuedAtMin = earliestIssueTime(calls)
+  const issuedAtMin = Math.min(
+    earliestIssueTime(calls.filter((call) => !hasRecord(call))),
+    Math.max(recordedFromMs, earliestIssueTime(calls.filter(hasRecord))),
+  )
   // Anyone can make up an old idempotency key, so searches for keys are bounded. Searches for other calls are not.
   const trustedIssuedAtMin = earliestIssueTime(calls.filter(({ id }) => !id.startsWith(IDEMPOTENT_CALL_PREFIX)))
   for await (const { rowType, revision, bytes } of rowsNewestFirst(db, key, { upTo: upToRevision })) {
