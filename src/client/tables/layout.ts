@@ -2,7 +2,7 @@ import { types } from 'node:util'
 import { expectArgument, expectOptions, formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectIdentifier, fieldList, hasMissingValue, keyValues } from '../../common/base/index-keys.js'
-import { expectSchema, parsedValue, type Schema, type StandardResult } from '../../common/base/schema.js'
+import { expectSchema, parsedValue, runSchema, type Schema, type StandardResult } from '../../common/base/schema.js'
 import { encodeTuple, type TupleElement } from '../../common/base/tuple.js'
 import type { Put } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
@@ -74,7 +74,7 @@ export class TableLayout {
   parse(row: unknown): AnyRow {
     const what = `a row of table ${this.name}`
     expectNoPromise(what, row)
-    const result = this.schema?.['~standard'].validate(row) ?? { value: row }
+    const result = this.schema === undefined ? { value: row } : runSchema(this.schema, row)
     expectNoPromise(`the result of the schema of table ${this.name}`, result)
     const parsed = parsedValue(what, result as StandardResult)
     expectArgument(what, parsed, 'an object')

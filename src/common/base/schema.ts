@@ -55,6 +55,25 @@ export function expectSchema(name: string, schema: unknown): void {
 }
 
 /**
+ * Calls a schema. The result is a promise only if the schema is asynchronous.
+ *
+ * @throws What a check or transform of the schema has thrown.
+ */
+export function runSchema(schema: Schema, value: unknown): unknown {
+  const result = schema['~standard'].validate(value)
+  const { safeParse } = schema as { safeParse?: (value: unknown) => unknown }
+  if (typeof (result as Partial<PromiseLike<unknown>>).then !== 'function' || safeParse === undefined) return result
+  // Zod answers with a rejected promise if a check throws. Its own method throws that error.
+  void (result as PromiseLike<unknown>).then(undefined, () => {})
+  try {
+    safeParse.call(schema, value)
+  } catch (error) {
+    if (Object(error).constructor.name !== '$ZodAsyncError') throw error
+  }
+  return result
+}
+
+/**
  * Returns the value that a schema has parsed.
  *
  * @throws ValidationError naming `what` and the invalid fields.

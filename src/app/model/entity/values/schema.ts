@@ -4,6 +4,7 @@ import { invalidArgument } from '../../../../common/base/arguments.js'
 import {
   expectSchema,
   parsedValue,
+  runSchema,
   type Schema,
   type StandardResult,
   ValidationError,
@@ -31,7 +32,7 @@ export function validate(what: string, schema: Schema | undefined, value: unknow
 
 /** Like `validate`, but returns the issues instead of throwing. */
 export function validationResultOf(what: string, schema: Schema, value: unknown): StandardResult {
-  const result = protectPrototypes(() => schema['~standard'].validate(value))
+  const result = protectPrototypes(() => runSchema(schema, value))
   return expectSynchronous(`the schema of ${what}`, result) as StandardResult
 }
 
