@@ -96,7 +96,7 @@ export interface HttpHandlerOptions {
   readonly publicOrigins?: readonly string[] | undefined
   /**
    * The addresses or subnets of your reverse proxies, such as `['127.0.0.1', '10.0.0.0/8']`. Each must append its client's
-   * address to `X-Forwarded-For`. A runner's port need not be listed.
+   * address to `X-Forwarded-For`. Its `X-Forwarded-Proto` becomes the scheme of `request.url`. A runner's port need not be listed.
    * @defaultValue `X-Forwarded-For` is ignored
    */
   readonly trustedProxies?: readonly string[] | undefined

@@ -60,6 +60,7 @@ export class Gateway {
       closed: new Promise((resolve) => {
         onEnd = resolve
       }),
+      useScheme() {},
       readBody: async (onChunk) => void onChunk(Buffer.from(JSON.stringify(body) ?? '')),
       writeHead(code) {
         status = code

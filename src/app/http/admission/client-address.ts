@@ -53,6 +53,13 @@ export class TrustedProxies {
     return address
   }
 
+  /** Returns the scheme that the visitor has used, if a trusted proxy says so. A list begins with the outermost proxy. */
+  schemeOf({ peer, forwardedProto }: Hops): Scheme | undefined {
+    if (forwardedProto === undefined || !this.includes(parseHop(peer ?? ''))) return undefined
+    const scheme = forwardedProto.split(',', 1)[0]!.trim().toLowerCase()
+    return scheme === 'http' || scheme === 'https' ? scheme : undefined
+  }
+
   #warnOfNoAddress(): void {
     this.#hasWarned = true
     const advice = "pass your server's second argument to api.fetch, or use a proxy that is listed in trustedProxies"
@@ -72,7 +79,10 @@ export interface Hops {
   /** The other end of the connection. */
   readonly peer: string | undefined
   readonly forwardedFor: string | undefined
+  readonly forwardedProto?: string | undefined
 }
+
+export type Scheme = 'http' | 'https'
 
 /** Names the addresses that share their limits. A client of IPv6 can use every address of its /64. */
 export function networkOf(address: string): string {
