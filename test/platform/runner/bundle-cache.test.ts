@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
 import { expect, it, onTestFinished } from 'vitest'
@@ -14,7 +14,12 @@ const UNUSED = Promise.resolve()
 
 function setUp(limits = { bytes: 2 ** 30, releases: 100 }) {
   const time = { nowMs: 0 }
-  const cache = new BundleCache({ clock: { ...realClock, wallMs: () => time.nowMs } }, limits)
+  const timers = new Set<() => unknown>()
+  const setTimer = (_: number, action: () => void) => {
+    timers.add(action)
+    return () => void timers.delete(action)
+  }
+  const cache = new BundleCache({ clock: { ...realClock, wallMs: () => time.nowMs, setTimer } }, limits)
   onTestFinished(() => cache.close())
   const downloaded: string[] = []
 
@@ -43,7 +48,7 @@ function setUp(limits = { bytes: 2 ** 30, releases: 100 }) {
 
   const fetch = async (source: ReleaseSource, unused: Promise<unknown> = IN_USE) =>
     (await cache.fetch(source, unused)).cwd!
-  return { time, downloaded, release, fetch }
+  return { time, timers, downloaded, release, fetch }
 }
 
 const read = (folder: string, name: string) => readFileSync(join(folder, name), 'utf8')
@@ -134,4 +139,24 @@ it.each([
     folders.push(await fetch(release({ data: String(at).repeat(10_000) }), unused))
   await expect.poll(() => existsSync(folders[1]!)).toBe(false)
   expect(folders.map(existsSync)).toEqual([true, false, true])
+})
+
+it('makes the unread files of a running release look read, without taking them for changed', async () => {
+  const { release, fetch, time, timers, downloaded } = setUp()
+  const source = release(
+    { 'public/logo': 'logo' },
+    { emptyFolders: ['uploads'], links: [{ path: 'www', target: 'public' }] },
+  )
+  const hosts = Promise.withResolvers<void>()
+  const folder = await fetch(source, hosts.promise)
+  time.nowMs = Date.UTC(2030, 0)
+  const due = [...timers]
+  timers.clear()
+  await Promise.all(due.map((action) => action()))
+  for (const name of ['public/logo', 'uploads', 'www', '../node_modules/holdfast'])
+    expect(lstatSync(join(folder, name)).atimeMs, name).toBe(time.nowMs)
+  expect({ folder: await fetch(source, hosts.promise), downloaded }).toEqual({ folder, downloaded: ['logo'] })
+  expect(timers.size).toBe(1)
+  hosts.resolve()
+  await expect.poll(() => timers.size).toBe(0)
 })

@@ -13,13 +13,15 @@ import { expectPlatform } from '../../deploy/platform.js'
 import type { ReleaseSource } from '../ports.js'
 import { currentPlatform } from './platform.js'
 import type { LoadRequest } from './protocol.js'
-import { ReleaseFolder } from './release-folder.js'
+import { markAsRead, ReleaseFolder } from './release-folder.js'
 import { createTemporaryFolder } from './temporary-folder.js'
 
 /** Releases that no process uses are kept up to this total size and number. */
 const UNUSED_LIMITS = { bytes: 2 * 2 ** 30, releases: 100 }
 /** Systems delete temporary files after some days. Checking all files at each cold start would be too slow. */
 const CHECK_INTERVAL_MS = 3_600_000
+/** `systemd-tmpfiles` deletes what has not been read for ten days by default, and some systems do so after one. */
+const REFRESH_INTERVAL_MS = 6 * 3_600_000
 
 type Location = Pick<LoadRequest, 'file' | 'cwd'>
 
@@ -52,6 +54,8 @@ export class BundleCache {
   readonly #entries = new Set<CacheEntry>()
   #lastFolder = 0
   #isClosed = false
+  /** Set while a process uses a release. */
+  #cancelRefresh: (() => void) | undefined
 
   constructor(deps: BundleCacheDeps, limits = UNUSED_LIMITS) {
     this.#deps = deps
@@ -74,6 +78,7 @@ export class BundleCache {
     this.#entries.delete(entry)
     this.#entries.add(entry)
     entry.users++
+    this.#scheduleRefresh()
     try {
       const location = await entry.unpacked
       if (cached === undefined || (await this.#isIntact(entry, location))) return location
@@ -90,6 +95,7 @@ export class BundleCache {
   /** Deletes the folder. */
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#cancelRefresh?.()
     await this.#folder.remove()
   }
 
@@ -122,8 +128,25 @@ export class BundleCache {
     return true
   }
 
+  /** A running host may read a file, such as an asset, for the first time after weeks. */
+  #scheduleRefresh(): void {
+    if (this.#isClosed) return
+    const { clock } = this.#deps
+    this.#cancelRefresh ??= clock.setTimer(REFRESH_INTERVAL_MS, async () => {
+      this.#cancelRefresh = undefined
+      this.#scheduleRefresh()
+      const now = new Date(clock.wallMs())
+      await markAsRead(this.#libraryLink, now)
+      for (const { folder, users } of [...this.#entries]) if (users > 0) await folder.refreshAccessTimes(now)
+    })
+  }
+
+  get #libraryLink(): string {
+    return join(this.#folder.path, 'node_modules/holdfast')
+  }
+
   #linkLibrary(): void {
-    const link = join(this.#folder.path, 'node_modules/holdfast')
+    const link = this.#libraryLink
     if (existsSync(link)) return
     mkdirSync(join(this.#folder.path, 'node_modules'), { recursive: true, mode: 0o700 })
     symlinkSync(packageRoot(), link)
@@ -131,6 +154,10 @@ export class BundleCache {
 
   async #release(entry: CacheEntry): Promise<void> {
     entry.users--
+    if (this.#entries.values().every(({ users }) => users === 0)) {
+      this.#cancelRefresh?.()
+      this.#cancelRefresh = undefined
+    }
     const evicted: CacheEntry[] = []
     const kept = { bytes: 0, releases: 0 }
     for (const each of [...this.#entries].reverse()) {

@@ -1,5 +1,5 @@
 import { constants, lstatSync, type Stats } from 'node:fs'
-import { appendFile, copyFile, link, lstat, mkdir, symlink } from 'node:fs/promises'
+import { appendFile, copyFile, link, lstat, lutimes, mkdir, symlink } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { downloadFiles } from '../../deploy/download.js'
 import { type FileIndex, type IndexedFile, isInPackage } from '../../deploy/file-index.js'
@@ -23,6 +23,7 @@ export class ReleaseFolder {
   readonly #files: VerifiedFile[] = []
   readonly #byContent = new Map<string, VerifiedFile>()
   readonly #links: string[] = []
+  #folders: readonly string[] = []
 
   constructor(path: string) {
     this.path = path
@@ -36,7 +37,8 @@ export class ReleaseFolder {
   async unpack(index: FileIndex, openChunks: () => Promise<ChunkReader>, others: readonly ReleaseFolder[]) {
     const parents = [...index.files, ...index.links].map(({ path }) => dirname(path))
     const folders = new Set([index.cwd, ...index.emptyFolders, ...parents])
-    await forEach([...folders], (folder) => mkdir(join(this.path, folder), { recursive: true }))
+    this.#folders = [...folders].map((folder) => join(this.path, folder))
+    await forEach(this.#folders, (folder) => mkdir(folder, { recursive: true }))
     const missing: IndexedFile[] = []
     await forEach(index.files, async (file) => {
       if (!(await this.#reuse(file, others))) missing.push(file)
@@ -63,6 +65,12 @@ export class ReleaseFolder {
       if ((await statsOf(path)) === null) isIntact = false
     })
     return isIntact
+  }
+
+  /** Makes all files look recently read, so that the system does not delete them as old temporary files. */
+  async refreshAccessTimes(now: Date): Promise<void> {
+    const paths = [...this.#files.map(({ path }) => path), ...this.#links, ...this.#folders]
+    await forEach(paths, (path) => markAsRead(path, now))
   }
 
   /** The files of packages are shared as hard links, as pnpm does. The app's own are copied, since it may write to them. */
@@ -115,8 +123,15 @@ function contentKey(file: IndexedFile): string {
   return [isInPackage(file), file.isExecutable, file.bytes, ...file.chunks].join()
 }
 
+/** `markAsRead` rounds the time of the last change. */
 function isUnchanged({ size, mtimeMs }: VerifiedFile, stats: Stats | null): boolean {
-  return stats?.size === size && stats.mtimeMs === mtimeMs
+  return stats?.size === size && Math.round(stats.mtimeMs) === Math.round(mtimeMs)
+}
+
+/** Sets the access time of a file or link. One that is missing is left to the next check of its folder. */
+export async function markAsRead(path: string, now: Date): Promise<void> {
+  const stats = await statsOf(path)
+  if (stats !== null) await lutimes(path, now, Math.round(stats.mtimeMs) / 1_000).catch(() => {})
 }
 
 function statsOf(path: string): Promise<Stats | null> {
