@@ -60,7 +60,7 @@ export const TOP_LEVEL_COMMANDS: Readonly<Record<string, Record<string, TopLevel
       load: async () => (await import('./commands/lock.js')).lockCommand,
     },
     import: {
-      summary: 'store all rows of a JSON Lines file',
+      summary: 'store all rows of a JSON or JSON Lines file',
       load: async () => (await import('./commands/import.js')).importCommand,
     },
     export: {

@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer'
 import type { Command } from 'commander'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
@@ -15,11 +14,10 @@ import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { appArgument } from '../input/apps.js'
 import type { ClusterOptions } from '../input/arguments.js'
+import { readSecret } from '../input/secret.js'
 import { createKeyFile } from '../output/output-file.js'
 import { oneLine, table } from '../output/tables.js'
-import { inputOf, type Terminal, writeLine, writeResult } from '../output/terminal.js'
-
-const SECRET_BYTES_MAX = 16 * 1024
+import { type Terminal, writeLine, writeResult } from '../output/terminal.js'
 
 interface SetOptions extends ClusterOptions {
   readonly secret?: true
@@ -62,7 +60,7 @@ start. A secret is refused if one of the app's stored releases contains it.`,
   })
     .addArgument(appArgument())
     .argument('<variable...>', 'NAME=VALUE, or one NAME with --secret')
-    .option('--secret', 'read the value from standard input, without its final line break, and encrypt it')
+    .option('--secret', 'read the value from standard input, without line breaks at its end, and encrypt it')
     .option('--allow-short', 'with --secret, accept a password of under 12 characters, which errors will not mask')
     .action((app: string, variables: string[], options: SetOptions) =>
       withDeployment(context, options, { app, permission: 'deploy', mayBeNew: true }, async (deployment) => {
@@ -146,7 +144,7 @@ async function setSecret(
     throw new HoldfastError('INVALID_ARGUMENT', `with --secret, pass one NAME, and its value on standard input: ${why}`)
   }
   const publicKey = await publicKeyOf(deployment)
-  const value = await readSecret(terminal)
+  const value = await readSecret(terminal, 'the secret')
   if (isGuessable(value)) {
     const problem = describeGuessable(name)
     if (!allowShort)
@@ -158,18 +156,6 @@ async function setSecret(
   const warnings = await updateEnv(deployment, { [name]: { secret } }, (spec) => check.run(spec))
   printWarnings(terminal, [...check.warnings, ...warnings])
   return [name]
-}
-
-async function readSecret(terminal: Terminal): Promise<string> {
-  let bytes = Buffer.alloc(0)
-  for await (const chunk of inputOf(terminal)) {
-    bytes = Buffer.concat([bytes, chunk])
-    if (bytes.length > SECRET_BYTES_MAX) break
-  }
-  const text = bytes.toString().replace(/\r?\n$/, '')
-  if (text !== '' && bytes.length <= SECRET_BYTES_MAX && isUtf8(bytes) && !text.includes('\0')) return text
-  const expected = `1 to ${SECRET_BYTES_MAX} bytes of text on standard input`
-  throw new HoldfastError('INVALID_ARGUMENT', `expected the secret as ${expected}; encode binary data as base64`)
 }
 
 /** Any runner of the app may have to decrypt the secret, so all of them must have the same key. */

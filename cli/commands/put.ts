@@ -3,12 +3,13 @@ import type { Codec } from '../../src/client/index.js'
 import { formatDuration } from '../../src/common/base/duration.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
+import { decodeText } from '../../src/common/process/user-text.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { expectWritable } from '../data/write-guard.js'
 import { type ClusterOptions, duration, integer, rawOption } from '../input/arguments.js'
 import { checkValidUtf8, parseKey } from '../input/keys.js'
-import { bytesOfArgument, codecOption, textFromBytes } from '../input/values.js'
+import { bytesOfArgument, codecOption } from '../input/values.js'
 import { inputOf, type Terminal, writeJson, writeLine } from '../output/terminal.js'
 
 /** Enough for a value of the largest size, in base64 or with escapes. */
@@ -69,8 +70,7 @@ async function storedValue(argument: string, codec: Codec, terminal: Terminal): 
   }
   const bytes = new Uint8Array(await readAllInput(terminal))
   if (codec === 'bytes') return bytes
-  const text = textFromBytes(bytes, `standard input, which codec ${codec} expects as text,`)
-  return bytesOfArgument(text, codec)
+  return bytesOfArgument(decodeText(bytes, `standard input, which codec ${codec} expects as text,`), codec)
 }
 
 async function readAllInput(terminal: Terminal): Promise<Buffer> {

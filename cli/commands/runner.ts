@@ -6,6 +6,7 @@ import { parseProxies } from '../../src/app/http/admission/client-address.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Logger } from '../../src/common/base/ports.js'
 import { formatPortRange, type PortRange } from '../../src/common/process/port-range.js'
+import { decodeText } from '../../src/common/process/user-text.js'
 import { SecretsKey } from '../../src/platform/deploy/secrets.js'
 import {
   DEFAULT_HOST_PORTS,
@@ -76,7 +77,7 @@ hands its apps and connections over to other runners. If it is killed, its hosts
     .option(
       '--secrets-key <file>',
       'the key from "holdfast env create-key"',
-      (file) => new SecretsKey(readFileSync(file, 'utf8'), file),
+      (file) => new SecretsKey(decodeText(readFileSync(file), file), file),
     )
     .option('--metrics <host:port>', 'serve Prometheus metrics at /metrics, and /livez and /readyz', (text) =>
       splitAddress(address(text)),

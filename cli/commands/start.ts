@@ -13,6 +13,7 @@ import { address, addressList, addressOrOff, commaList, integer, size, splitAddr
 import { type ProcessLogger, processLogger } from '../node/logging.js'
 import {
   CONFIG_FILE,
+  expectNoMisnamedConfig,
   HTTP_PORT_OFFSET,
   logLevels,
   readStartSettings,
@@ -157,10 +158,12 @@ interface NodeSettings {
 async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSettings> {
   const file = flags.config ?? (existsSync(CONFIG_FILE) ? CONFIG_FILE : null)
   const settings = await readStartSettings({ file, env: context.terminal.env, flags: settingsOfFlags(flags) })
+  const dataDir = settings['data-dir'] ?? DEFAULTS.dataDir
+  if (flags.config === undefined) expectNoMisnamedConfig(dataDir)
   const listen = settings.listen ?? DEFAULTS.listen
   const http = settings.http ?? defaultHttpAddress(listen)
   return {
-    dataDir: settings['data-dir'] ?? DEFAULTS.dataDir,
+    dataDir,
     listen,
     peerListen: settings['peer-listen'] ?? DEFAULTS.peerListen,
     http: http === 'off' ? null : http,

@@ -1,12 +1,12 @@
-import { text } from 'node:stream/consumers'
 import { type Command, Option } from 'commander'
 import { randomText } from '../../src/common/security/passwords.js'
 import { changeAuth, deleteUserOrRole } from '../admin/auth.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, commaList } from '../input/arguments.js'
+import { readSecret } from '../input/secret.js'
 import { table } from '../output/tables.js'
-import { inputOf, writeResult } from '../output/terminal.js'
+import { writeResult } from '../output/terminal.js'
 
 interface PutFlags extends ClusterOptions {
   readonly role?: string[] | false
@@ -75,8 +75,7 @@ function putCommand(context: Context): Command {
     )
     .action(async (name: string, flags: PutFlags) => {
       const generated = flags.password === 'generate' ? randomText() : undefined
-      const fromInput =
-        flags.password === 'stdin' ? (await text(inputOf(context.terminal))).replace(/\r?\n$/, '') : undefined
+      const fromInput = flags.password === 'stdin' ? await readSecret(context.terminal, 'the password') : undefined
       const roles = flags.role === false ? [] : flags.role
       const password = flags.password === 'none' ? null : (generated ?? fromInput)
       await changeAuth(context, flags, { message: `saved user ${name}`, password: generated }, (auth) =>

@@ -1,7 +1,7 @@
 import { decodeKey, encodeKey, isStoredKey } from '../../src/client/data/keys.js'
 import type { Codec, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { type Line, readLines } from '../input/lines.js'
+import { type RowText, readRows } from '../input/json-rows.js'
 import { type ImportWrite, ImportWriter } from './import-writer.js'
 import { parseRow } from './rows.js'
 
@@ -10,6 +10,8 @@ const BYTES_IN_FLIGHT_MAX = 16 * 1024 * 1024
 const KEYS_COMPARED_MAX = 1_000_000
 
 export interface ImportOptions {
+  /** Names the input in errors. */
+  readonly name: string
   readonly codec: Codec
   /** Maximum number of concurrent puts. */
   readonly concurrency: number
@@ -22,10 +24,12 @@ export interface ImportResult {
   readonly replaced: number
   /** Number of locks and index entries, which are not copied. */
   readonly skipped: number
+  /** Number of rows whose deadline had passed, which leaves their keys without a value. */
+  readonly expired: number
 }
 
 /**
- * Writes all rows of a JSON Lines stream with concurrent puts. After the first failure it sends no more rows, waits for
+ * Writes all rows of a stream of JSON with concurrent puts. After the first failure it sends no more rows, waits for
  * the puts in flight, and throws that failure with its line number. An import is safe to repeat.
  */
 export async function importRows(
@@ -38,16 +42,17 @@ export async function importRows(
   const writer = new ImportWriter(db)
   let rows = 0
   let skipped = 0
+  let expired = 0
   let bytes = 0
   let failure: unknown = null
-  const put = async (write: ImportWrite, stored: string, line: Line): Promise<void> => {
+  const put = async (write: ImportWrite, stored: string, source: RowText): Promise<void> => {
     try {
       await write.run()
       rows += 1
     } catch (error) {
-      failure ??= atLine(error, line)
+      failure ??= atLine(error, source.line)
     } finally {
-      limiter.release(stored, line.text.length)
+      limiter.release(stored, source.text.length)
     }
   }
   const counted = countBytes(input, (count) => {
@@ -55,9 +60,9 @@ export async function importRows(
     options.onProgress({ bytes, rows })
   })
   try {
-    for await (const line of readLines(counted)) {
+    for await (const source of readRows(counted, options.name)) {
       if (failure !== null) break
-      const row = parseRow(line, options.codec)
+      const row = parseRow(source, options.codec)
       const stored = encodeKey(row.key)
       // A tuple may have been given as its stored bytes.
       const write = writer.writeOf(isStoredKey(row.key) ? { ...row, key: decodeKey(stored) } : row)
@@ -66,8 +71,9 @@ export async function importRows(
         continue
       }
       keys.add(stored)
-      await limiter.acquire(stored, line.text.length)
-      const written = put(write, stored, line)
+      if (row.expiresAt !== undefined && row.expiresAt <= Date.now()) expired += 1
+      await limiter.acquire(stored, source.text.length)
+      const written = put(write, stored, source)
       if (write.isOrdered) await written
     }
     writer.finish()
@@ -76,7 +82,7 @@ export async function importRows(
   }
   await limiter.drain()
   if (failure !== null) throw withProgress(failure, rows)
-  return { rows, replaced: keys.duplicates, skipped }
+  return { rows, replaced: keys.duplicates, skipped, expired }
 }
 
 class DuplicateCounter {
@@ -99,9 +105,9 @@ async function* countBytes(
   }
 }
 
-function atLine(error: unknown, line: Line): unknown {
+function atLine(error: unknown, line: number): unknown {
   if (!(error instanceof HoldfastError)) return error
-  return new HoldfastError(error.code, `line ${line.number}: ${error.message}`, { cause: error })
+  return new HoldfastError(error.code, `line ${line}: ${error.message}`, { cause: error })
 }
 
 function withProgress(error: unknown, rows: number): unknown {

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { isDeepStrictEqual, parseEnv } from 'node:util'
+import { isDeepStrictEqual } from 'node:util'
 import { createApp } from '../../src/app/index.js'
 import { coalesced } from '../../src/app/runtime/base/timing.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -19,6 +19,7 @@ import { DebugProxy } from '../../src/platform/runner/node/debug-proxy.js'
 import { defaultMemoryMb, startRunnerService } from '../../src/platform/runner/node/service.js'
 import { deployBundle, describeActivation } from '../admin/deployments.js'
 import { ignoreUnavailable } from '../context.js'
+import { readEnvFile } from '../input/env-file.js'
 import { formatLogLine } from '../output/app-logs.js'
 import { createKeyFile } from '../output/output-file.js'
 import { type ConflictPolicy, ConflictPrompt } from './conflict-prompt.js'
@@ -166,7 +167,7 @@ async function deleteEntities(
 
 /** Sets the file's variables, and unsets those in `names` that it no longer has. Adds its variables to `names`. */
 async function applyEnvFile(deployment: DeployContext, file: string, names: Set<string>): Promise<void> {
-  const values = parseEnv(readFileSync(file, 'utf8')) as Record<string, string>
+  const values = readEnvFile(file)
   const env = (await deployment.db.get<AppSpec>(deployKeys.spec(deployment.app)))?.env ?? {}
   for (const name of Object.keys(values)) names.add(name)
   const changes = [...names]

@@ -1,13 +1,17 @@
-import { Buffer, isUtf8 } from 'node:buffer'
+import { Buffer } from 'node:buffer'
 import { Option } from 'commander'
 import { keyToJson } from '../../src/client/data/key-json.js'
 import { valueFromJson, valueToJson } from '../../src/client/data/value-json.js'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
 import type { Codec, Entry } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { parseJson } from '../../src/common/json/text.js'
+import { limits } from '../../src/common/base/limits.js'
+import { expectJson, parseJson } from '../../src/common/json/text.js'
 
 export const valueCodecs = ['utf8', 'json', 'msgpack', 'bytes'] as const satisfies readonly Codec[]
+
+/** Each value and name in JSON takes at least one byte when it is stored. */
+const VALUE_LIMITS = { itemsMax: limits.valueBytesMax }
 
 export const codecOption = (fallback: Codec) =>
   new Option(
@@ -30,14 +34,23 @@ export function bytesOfArgument(text: string, codec: Codec): Uint8Array {
       return bytesFromBase64(text)
     case 'json':
     case 'msgpack':
-      checkJson(text, codec)
-      return bytesOfJson(text, codec)
+      try {
+        return bytesOfJson(text, codec)
+      } catch (error) {
+        if (!(error instanceof SyntaxError)) throw error
+        throw new HoldfastError(
+          'INVALID_ARGUMENT',
+          `the value is not JSON, which codec ${codec} expects: ${error.message}`,
+        )
+      }
   }
 }
 
 /** Encodes a value given as JSON text. With codec json the text itself is stored, so that all digits are preserved. */
 export function bytesOfJson(text: string, codec: Codec): Uint8Array {
-  return codec === 'json' ? encodeValue(text.trim(), 'utf8') : encodeValue(valueFromJson(parseJson(text)), codec)
+  if (codec !== 'json') return encodeValue(valueFromJson(parseJson(text, VALUE_LIMITS)), codec)
+  expectJson(text, VALUE_LIMITS)
+  return encodeValue(text.trim(), 'utf8')
 }
 
 /** The inverse of `bytesOfJson`, as a single line. Returns null if the bytes are not valid for the codec. */
@@ -58,15 +71,6 @@ export function isCodecError(error: unknown): boolean {
   return error instanceof HoldfastError || error instanceof RangeError
 }
 
-function checkJson(text: string, codec: Codec): void {
-  try {
-    JSON.parse(text)
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
-    throw new HoldfastError('INVALID_ARGUMENT', `the value is not JSON, which codec ${codec} expects: ${reason}`)
-  }
-}
-
 /** Decodes base64 strictly. Buffer's own decoder silently skips invalid characters. */
 export function bytesFromBase64(text: string): Uint8Array {
   const trimmed = text.trim()
@@ -74,12 +78,6 @@ export function bytesFromBase64(text: string): Uint8Array {
     throw new HoldfastError('INVALID_ARGUMENT', 'the value is not base64, which codec bytes expects')
   }
   return new Uint8Array(Buffer.from(trimmed, 'base64'))
-}
-
-/** Decodes UTF-8 strictly. Buffer's own decoder replaces invalid bytes with U+FFFD. */
-export function textFromBytes(bytes: Uint8Array, what: string): string {
-  if (isUtf8(bytes)) return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8')
-  throw new HoldfastError('INVALID_ARGUMENT', `${what} is not UTF-8`)
 }
 
 /** Formats a stored value for people: text as it is, anything else as JSON. */

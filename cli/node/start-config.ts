@@ -1,8 +1,11 @@
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { decodeText } from '../../src/common/process/user-text.js'
 import { parseSize } from '../input/size.js'
 
 export const CONFIG_FILE = 'holdfast.yaml'
+const MISNAMED_CONFIG_FILE = 'holdfast.yml'
 const ENVIRONMENT = 'the environment (HOLDFAST_…)'
 /** By default the HTTP port is this much above the client port. */
 export const HTTP_PORT_OFFSET = 200
@@ -137,11 +140,34 @@ export async function readStartSettings(sources: {
     ...fromEnvironment(sources.env),
     ...sources.flags,
   }
+  expectLiteralPaths(merged)
   const requiresTls = merged.certs !== undefined && merged.insecure !== true
   const suspect = unknownVariables(sources.env).find(resemblesSecuritySetting)
   if (requiresTls || suspect === undefined) return merged
   const problem = `${suspect} is unknown but looks like a TLS setting, and this node would not require TLS`
   throw configError(ENVIRONMENT, `${problem}; use ${SECURITY_VARIABLES.join(' or ')}, or unset it`)
+}
+
+/** Only a shell expands `~` and `$HOME`. Expanding them here would start a node that has data on an empty directory. */
+function expectLiteralPaths(given: StartSettings): void {
+  for (const name of ['data-dir', 'certs'] as const) {
+    const path = given[name]
+    if (path === undefined || !/^[~$]/.test(path)) continue
+    const problem = `${name} is ${path}, but ~ and $ are not expanded; write an absolute path`
+    const place = `If this node has run with that setting, its ${name === 'certs' ? 'certificates are' : 'data is'} in`
+    throw new HoldfastError('INVALID_ARGUMENT', `${problem}. ${place} ${resolve(path)}`)
+  }
+}
+
+/**
+ * Refuses to start beside a file that looks like the configuration, but is not read: the node would run without its
+ * `certs`. Reading it could start a node that has data in `dataDir` on an empty directory.
+ */
+export function expectNoMisnamedConfig(dataDir: string): void {
+  if (!existsSync(MISNAMED_CONFIG_FILE)) return
+  const problem = `${MISNAMED_CONFIG_FILE} is not read; rename it to ${CONFIG_FILE}, or name a file with --config`
+  const advice = `If this node has run here before, its data is in ${resolve(dataDir)}, so set data-dir to that first`
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}. ${advice}`)
 }
 
 /** Lists the variables that have Holdfast's prefix, but that no part of Holdfast uses. */
@@ -180,7 +206,7 @@ async function fromFile(path: string): Promise<StartSettings> {
   const { parse } = await import('yaml')
   let parsed: unknown
   try {
-    parsed = parse(readFileSync(path, 'utf8'))
+    parsed = parse(decodeText(readFileSync(path), 'the file'))
   } catch (error) {
     throw configError(path, error instanceof Error ? error.message : String(error))
   }

@@ -2,6 +2,7 @@ import type { Role } from '../common/access/policy.js'
 import { expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { AuthPort } from '../common/grpc/connector-port.js'
+import { decodeText } from '../common/process/user-text.js'
 import type { AuthMethod, AuthRequest, AuthResponse } from '../common/protocol/auth.js'
 import type { ClientCore } from './core.js'
 import { sdkObservers } from './observers.js'
@@ -160,7 +161,7 @@ export class AuthClient implements AuthApi {
 
   async load(dump: Uint8Array) {
     if (!(dump instanceof Uint8Array)) throw invalidArgument('the dump', typeof dump, 'the bytes that dump() returns')
-    return this.#call('load', { json: new TextDecoder().decode(dump) })
+    return this.#call('load', { json: decodeText(dump, 'the export of users and roles') })
   }
 
   async #call<Name extends AuthMethod>(name: Name, request: AuthRequest<Name> & object): Promise<AuthResponse<Name>> {

@@ -216,7 +216,7 @@ describe('import', () => {
     ['{"key":"a","value":1,"ttl":5}', /line 2: unknown member "ttl"/],
     ['{"key":"a","value":1,"bytes":"AA=="}', /line 2: there are both/],
     ['{"key":"a","bytes":"?"}', /line 2: the value is not base64/],
-    [Uint8Array.of(0x22, 0xff, 0x22), /line 2 is not UTF-8/],
+    [Uint8Array.of(0x22, 0xff, 0x22), /line 2 of standard input is not UTF-8/],
   ])('rejects %s and gives its line number', async (line, message) => {
     const lines = ['{"key":"good","value":1}\n', line, '\n'].map((each) => Buffer.from(each))
     const { exit, err } = await cli.run(['import'], lines)

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { formatRow, parseRow, type StoredRow } from '../../cli/data/rows.js'
-import { LINE_BYTES_MAX } from '../../cli/input/lines.js'
+import { ROW_BYTES_MAX } from '../../cli/input/json-rows.js'
 import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
 import { encodeValue } from '../../src/client/data/values.js'
 import type { Codec } from '../../src/client/index.js'
@@ -61,7 +61,7 @@ const value: fc.Arbitrary<Pick<StoredRow, 'codec' | 'value'>> = fc.oneof(
   packed.map((value) => ({ codec: 'msgpack' as const, value: Uint8Array.from(value) })),
 )
 
-const read = (text: string, codec: Codec = 'msgpack') => parseRow({ text, number: 1 }, codec)
+const read = (text: string, codec: Codec = 'msgpack') => parseRow({ text, line: 1 }, codec)
 
 describe('a row of an export', () => {
   it('is read as the same key and the same bytes, whichever client has written them', async () => {
@@ -104,7 +104,7 @@ describe('a row of an export', () => {
   it('fits into a line, however many escapes the value needs', () => {
     const worst = new Uint8Array(limits.valueBytesMax).fill(1)
     const line = formatRow({ key: '\x01'.repeat(4_092), value: worst, codec: 'utf8' })
-    expect(line.length).toBeLessThan(LINE_BYTES_MAX)
+    expect(line.length).toBeLessThan(ROW_BYTES_MAX)
     expect(Buffer.compare(read(line).value, worst)).toBe(0)
   })
 })
@@ -115,6 +115,10 @@ describe('numbers in JSON', () => {
     ['[9007199254740992, -9007199254740991]', [{ $bigint: '9007199254740992' }, -9007199254740991]],
     ['{"a":"1234567890123456781"}', { a: '1234567890123456781' }],
     ['[0.1, 1.10, 1e3, 0.10000000000000001, 5e-324]', [0.1, 1.1, 1000, 0.1, 5e-324]],
+    [
+      '{"a":[9007199254740993,0.5e0, 9007199254740995]}',
+      { a: [{ $bigint: '9007199254740993' }, 0.5, { $bigint: '9007199254740995' }] },
+    ],
     ['51.507350921630859375', 51.50735092163086],
     ['1802657377724480.2', 1802657377724480.2],
     ['[1e20, -0.0e0]', [{ $number: '100000000000000000000' }, { $number: '-0' }]],

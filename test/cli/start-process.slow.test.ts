@@ -225,6 +225,14 @@ describe('start fails with an error that names the cause', () => {
     expect(node.err).toContain('configuration in holdfast.yaml')
   })
 
+  it('holdfast.yml, which is not read', async () => {
+    writeFileSync(join(folder, 'holdfast.yml'), 'certs: certs/node\n')
+    const node = start()
+    expect((await node.ended).code).toBe(2)
+    expect(node.err).toContain('holdfast.yml is not read')
+    expect(node.err).toContain(`its data is in ${data()}`)
+  })
+
   it('a misspelt TLS setting in the environment', async () => {
     const node = new CliProcess(['start', '--data-dir', data()], { env: { ...process.env, HOLDFAST_CERT: 'x' } })
     expect((await node.ended).code).toBe(2)

@@ -43,7 +43,10 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/common/range': { imports: [] },
   'src/common/json': { imports: [] },
   'src/common/access': { imports: ['src/common/json'], types: ['src/common/protocol'] },
-  'src/common/security': { imports: ['src/common/access'], types: ['src/common/protocol'] },
+  'src/common/security': {
+    imports: ['src/common/access', 'src/common/process/user-text.ts'],
+    types: ['src/common/protocol'],
+  },
 
   'src/store/raft': { imports: [] },
   'src/store/placement': { imports: [] },
@@ -339,7 +342,7 @@ const restrictedPackages: readonly {
     instead: 'use the Files port of src/store/storage/types.ts',
   },
   {
-    pattern: /^(commander|cli-|@bomb\.sh|pino|yaml)/,
+    pattern: /^(commander|cli-|dotenv|@streamparser|@bomb\.sh|pino|yaml)/,
     permittedIn: ['cli/'],
     instead: 'leave it to the command line',
   },

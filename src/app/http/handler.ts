@@ -30,7 +30,7 @@ export interface HttpHandler {
   readonly fastify: (instance: unknown) => Promise<void>
   /** A Hono middleware: `server.use(api.hono)`. */
   readonly hono: (
-    context: { readonly req: { readonly raw: Request; text(): Promise<string> } },
+    context: { readonly req: { readonly raw: Request; arrayBuffer(): Promise<ArrayBuffer> } },
     next: () => Promise<void>,
   ) => Promise<Response | undefined>
   /**
@@ -89,7 +89,7 @@ export function createHandler(service: HttpService): HttpHandler {
       if (!raw.bodyUsed) return fetch(raw, context)
       // Hono keeps a body that earlier middleware has read.
       const { url, method, headers, signal } = raw
-      return fetch(new Request(url, { method, headers, signal, body: await context.req.text() }), context)
+      return fetch(new Request(url, { method, headers, signal, body: await context.req.arrayBuffer() }), context)
     },
     attach(server, options) {
       if (!(server instanceof Server))

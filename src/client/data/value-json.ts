@@ -5,6 +5,9 @@ import { bytesFromBase64, exactNumber, numberFromText, numberToJson } from '../.
 import { copyToBuffer, isBuffer } from './buffers.js'
 import { bytesToJson } from './key-json.js'
 
+/** A Date has milliseconds, so any further digits must be zeros. */
+const DATE_TIME = /^((?:[+-]\d\d)?\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:\.(\d{1,3})0*)?(Z|[+-]\d\d:\d\d)$/
+
 /**
  * Converts a value to JSON. Types that JSON lacks become `{"$bytes": base64}`, `{"$buffer": base64}`,
  * `{"$bigint": "12"}`, `{"$number": "NaN"}`, `{"$date": "2024-…"}`, `{"$map": [[key, value]]}`, `{"$set": [member]}` or
@@ -77,13 +80,23 @@ function fromTaggedString(name: string, text: string): { value: unknown } | null
       return value === null ? null : { value }
     }
     case '$date': {
-      const value = new Date(text)
-      // A Date has milliseconds: more precise times would be truncated.
-      return !Number.isNaN(value.getTime()) && value.toISOString() === text ? { value } : null
+      const value = dateFromText(text)
+      return value === null ? null : { value }
     }
     default:
       return null
   }
+}
+
+/** Parses a time of RFC 3339. Returns null unless it names one instant that a Date holds exactly. */
+function dateFromText(text: string): Date | null {
+  const [, day, time, fraction = '', offset] = DATE_TIME.exec(text.toUpperCase()) ?? []
+  if (day === undefined) return null
+  const local = `${day}T${time}.${fraction.padEnd(3, '0')}`
+  // `new Date` would turn February 30 into a day of March.
+  if (new Date(`${local}Z`).toJSON() !== `${local}Z`) return null
+  const date = new Date(local + offset)
+  return Number.isNaN(date.getTime()) ? null : date
 }
 
 function fromTaggedOther(name: string, content: unknown): { value: unknown } | null {
@@ -105,8 +118,10 @@ function mapObject(object: object, map: (value: unknown) => unknown): Record<str
 }
 
 function invalidTag(name: string, content: unknown): HoldfastError {
-  return new HoldfastError(
-    'INVALID_ARGUMENT',
-    `${name} with ${formatArgument(content)} does not represent a value; an object with a key that begins with $ is written as {"$object": {…}}`,
-  )
+  const advice =
+    name === '$date' && typeof content === 'string'
+      ? 'write a time with its offset and at most milliseconds, as in 2027-01-31T12:00:00.250+01:00'
+      : `wrap an object that has a key beginning with $, as in {"$object": {${JSON.stringify(name)}: …}}`
+  const problem = `${name} with ${formatArgument(content)} does not represent a value`
+  return new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
 }

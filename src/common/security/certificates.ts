@@ -6,6 +6,7 @@ import { createSecureContext, type PeerCertificate, type SecureContext, type Sec
 import { isOneOf } from '../access/permissions.js'
 import { HoldfastError } from '../base/errors.js'
 import { type Logger, silentLogger } from '../base/ports.js'
+import { decodeText } from '../process/user-text.js'
 import { expiryOf, isRoot, PeerCertificateMonitor, validUntilMs } from './certificate-monitor.js'
 import { trialHandshake } from './trial-handshake.js'
 
@@ -247,8 +248,11 @@ function parseAll(pem = ''): X509Certificate[] {
 }
 
 export function readIfExists(path: string): Promise<string | undefined> {
-  return readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined
-    throw error
-  })
+  return readFile(path).then(
+    (bytes) => decodeText(bytes, path),
+    (error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return undefined
+      throw error
+    },
+  )
 }

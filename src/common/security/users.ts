@@ -5,6 +5,7 @@ import { HoldfastError } from '../base/errors.js'
 import { type Key, NO_VERSION, type Version } from '../base/ids.js'
 import { POLICY_KEY } from '../base/keyspace.js'
 import type { Clock } from '../base/ports.js'
+import { secretOf } from '../process/user-text.js'
 import type { Condition } from '../protocol/conditions.js'
 import type { Row } from '../protocol/rows.js'
 import type { WriteBody } from '../protocol/write.js'
@@ -198,7 +199,9 @@ export class UserStore {
       throw unauthenticated(`the token is valid only at the hosts of ${content.app}`)
     }
     const { hash = null, stamp = '' } = byName.get(login.user)?.user ?? {}
-    if (await this.passwords.matches(login, hash, from)) return { user: login.user, stamp }
+    // `$(cat file)` keeps a mark and carriage returns that `user put` has dropped. The SDK stores passwords as they are.
+    for (const password of new Set([secretOf(login.password), login.password]))
+      if (await this.passwords.matches({ ...login, password }, hash, from)) return { user: login.user, stamp }
     throw unauthenticated('the user or the password is wrong')
   }
 

@@ -148,7 +148,7 @@ export class TlsFixture extends ServerFixture {
     return app
   }
 
-  cli(certName: string, line: string, input = '') {
+  cli(certName: string, line: string, input: string | readonly Uint8Array[] = '') {
     const harness = new CliHarness(connect)
     harness.env = { HOLDFAST_ENDPOINTS: this.endpoints.join(), HOLDFAST_CERTS: this.certs(certName) }
     return harness.run([...line.split(' '), '--timeout', '60000'], input)

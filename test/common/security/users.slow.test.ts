@@ -47,6 +47,24 @@ it.concurrent('a password and its tokens work at nodes, hosts and HTTP gateways 
   for (const as of [login, { token }, forHosts]) expect((await post(as)).status).toBe(401)
 })
 
+it.concurrent.each([
+  ['crlf', 'made-up-phrase-0001\r\n'],
+  ['blank-line', 'made-up-phrase-0001\n\n'],
+  ['mark', '\ufeffmade-up-phrase-0001\r\n\r\n'],
+])('a file that sets a password also logs in with it: %s', async (user, file) => {
+  expect(await fixture.cli('user-root', `user put ${user} --password stdin`, file)).toMatchObject({ exit: 0 })
+  // A shell's $(cat file) drops only the line feeds at the end.
+  for (const password of [file.replace(/\n+$/, ''), 'made-up-phrase-0001'])
+    expect(await (await fixture.as('client', { user, password })).auth.whoAmI()).toMatchObject({ user })
+})
+
+it.concurrent('a password that the SDK has stored with a line break still needs it', async () => {
+  const login = { user: 'gus', password: `${PASSWORD}\n` }
+  await fixture.root.auth.putUser('gus', { password: login.password })
+  expect(await (await fixture.as('client', login)).auth.whoAmI()).toMatchObject({ user: 'gus' })
+  await expect(fixture.as('client', { ...login, password: PASSWORD })).rejects.toMatchObject(UNAUTHENTICATED)
+})
+
 it.concurrent('open watches receive nothing that is written after their permission is revoked', async () => {
   const cay = await fixture.as('user-cay')
   const seen: unknown[] = []

@@ -2,13 +2,13 @@
  * Compiles the app's own TypeScript and ES modules. Each becomes one file beside its source, and nothing is linked, so
  * Node.js gives every module its own location, one instance, and the usual order of evaluation.
  */
-import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
 import type { ImportKind, Plugin } from 'rolldown'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { decodeText } from '../../../common/process/user-text.js'
 import { translateMainCheck } from './main-check.js'
 import { adapterOf, outputPathOf } from './outputs.js'
 import { installedPackageOf, isProvided, packageNameOf } from './packages.js'
@@ -258,9 +258,12 @@ function rawText(onFile: (path: string) => void): Plugin {
       if (isAbsolute(path)) onFile(path)
       if (path === id) return null
       const content = await readFile(path)
-      if (isUtf8(content)) return { code: `export default ${JSON.stringify(content.toString())}`, moduleType: 'js' }
-      const advice = 'read its bytes with readFileSync(new URL(path, import.meta.url))'
-      return this.error(`${displayPath(path)} is not UTF-8 text, so ${RAW_SUFFIX} would corrupt it; ${advice}`)
+      try {
+        return { code: `export default ${JSON.stringify(decodeText(content, displayPath(path)))}`, moduleType: 'js' }
+      } catch (error) {
+        const advice = 'or read its bytes with readFileSync(new URL(path, import.meta.url))'
+        return this.error(`${(error as Error).message} for ${RAW_SUFFIX}, ${advice}`)
+      }
     },
   }
 }

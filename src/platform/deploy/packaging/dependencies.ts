@@ -1,6 +1,7 @@
 /** Finds the dependencies of a project that its app may load without importing them (decision 0085). */
 import { existsSync, readFileSync } from 'node:fs'
 import { extname, join } from 'node:path'
+import { decodeText } from '../../../common/process/user-text.js'
 import { IGNORE_FILE } from './exclusions.js'
 import { FileCache } from './file-cache.js'
 import { findPackage, isOptionalPeer, packageNameOf, readPackageJson, runtimeDependencies } from './packages.js'
@@ -51,6 +52,6 @@ export function engineOf(file: string): string {
 /** Reads the lines `node_modules/NAME` and `!node_modules/NAME` of a project's ignore file. True means to deploy. */
 export function readPackageRules(project: string): Map<string, boolean> {
   const file = join(project, IGNORE_FILE)
-  const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
+  const text = existsSync(file) ? decodeText(readFileSync(file), file) : ''
   return new Map(Array.from(text.matchAll(PACKAGE_RULE), ([, negation, name]) => [name!, negation === '!']))
 }

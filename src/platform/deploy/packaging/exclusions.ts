@@ -4,6 +4,7 @@ import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs
 import { homedir } from 'node:os'
 import { basename, dirname, extname, join, relative, resolve } from 'node:path'
 import ignore, { type Ignore } from 'ignore'
+import { decodeText } from '../../../common/process/user-text.js'
 import { ancestorsOf, emittedPathOf, isWithin, locate } from './paths.js'
 
 export const IGNORE_FILE = '.holdfastignore'
@@ -16,7 +17,7 @@ const STRAY_NAME =
 const OUTPUT_NAME = /^\d{16}-(full|incremental|changes)-\d+-[\da-f]{32}-|\.[\da-f]{8}\.part$/
 /** How the output of `holdfast export`, `auth export`, `debug` and `workflow journal` begins. */
 const OUTPUT_CONTENTS = [
-  /^\{"key":.*,"codec":"\w+"(,"expiresAt":\d+)?\}\r?\n/,
+  /^[\s[]*\{\s*"key":[\s\S]*,\s*"codec": ?"(utf8|json|msgpack|bytes)"(,\s*"expiresAt": ?\d+)?\s*\}/,
   /^\{\s*"users":[\s\S]*"scrypt-\d+-\d+-\d+/,
   /^\{\s*"at": "[^"]+",\s*"missing": \{/,
   /^\{\s*"format": ?[^,]+,\s*"workflow":[\s\S]*"turns":/,
@@ -138,7 +139,7 @@ export class Exclusions {
   #matcherOf(file: string): Ignore | null {
     return this.#matchers.getOrInsertComputed(file, () => {
       const options = { ignorecase: false, allowRelativePaths: true }
-      return existsSync(file) ? ignore(options).add(readFileSync(file, 'utf8')) : null
+      return existsSync(file) ? ignore(options).add(decodeText(readFileSync(file), file)) : null
     })
   }
 }
@@ -174,13 +175,14 @@ function isHidden(path: string): boolean {
   return basename(path).startsWith('.') && basename(path) !== '.well-known'
 }
 
+/** Returns the ASCII characters at the start of any file, binary ones too. So no mark or encoding hides a pattern. */
 function readStart(path: string): string {
   // Opening a named pipe would block.
   if (!locate(path)?.stats.isFile()) return ''
   const descriptor = openSync(path, 'r')
   try {
     const buffer = Buffer.allocUnsafe(KEY_SEARCH_BYTES)
-    return buffer.toString('latin1', 0, readSync(descriptor, buffer))
+    return buffer.toString('latin1', 0, readSync(descriptor, buffer)).replace(/[\0\x80-\xff]+/g, '')
   } finally {
     closeSync(descriptor)
   }

@@ -8,6 +8,7 @@ import { createCipheriv, createDecipheriv, createHmac, hkdfSync, randomBytes, ti
 import { readFile } from 'node:fs/promises'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { codeForUnusablePath, HoldfastError } from '../../../common/base/errors.js'
+import { decodeText } from '../../../common/process/user-text.js'
 
 /** The prefix lets a deploy, or a scanner for secrets, recognize a key under any file name. */
 const KEY_PREFIX = 'HOLDFAST-BACKUP-KEY-1-'
@@ -45,11 +46,11 @@ export class BackupKey {
     // The errors below would print the key.
     if (file.includes(KEY_PREFIX))
       throw new HoldfastError('INVALID_ARGUMENT', 'expected the path of a file with the backup key, not the key itself')
-    const text = await readFile(file, 'utf8').catch((cause: Error) => {
+    const bytes = await readFile(file).catch((cause: Error) => {
       const message = `the backup key ${file} cannot be read: ${cause.message}`
       throw new HoldfastError(codeForUnusablePath(cause), message, { cause })
     })
-    const [, hex] = KEY_TEXT.exec(text.trim()) ?? []
+    const [, hex] = KEY_TEXT.exec(decodeText(bytes, file).trim()) ?? []
     if (hex !== undefined) return new BackupKey(Buffer.from(hex, 'hex'))
     const expected = `one line that begins with ${KEY_PREFIX}, as \`holdfast backup create-key\` wrote it`
     throw new HoldfastError('INVALID_ARGUMENT', `${file} is not a backup key; expected ${expected}`)

@@ -59,6 +59,19 @@ async function outcomeOf(attack: Attack, waitMs = 3_000) {
 
 const nested = (depth: number) => `${'['.repeat(depth)}${']'.repeat(depth)}`
 const keyAt = (world: SocketWorld, offsetMs: number) => `k@${Math.floor(world.fixture.app.nowMs() + offsetMs)}`
+const add = (eve: RawClient, world: SocketWorld, json: string) =>
+  eve.write(`${JSON.stringify({ n: 1, ...ADD, key: keyAt(world, 0) }).replace('[1]', `[${json}]`)}\n`)
+
+it('a socket reads a long integer and a date with an offset exactly', () =>
+  withSockets({}, async (world) => {
+    const { board } = await world.join({ token: () => 'ann' })
+    const eve = new RawClient(world)
+    await world.sleep(50)
+    add(eve, world, '[9007199254740993,{"$date":"2027-01-31T13:00:00+01:00"}]')
+    await world.sleep(500)
+    const items = await new Promise((resolve) => board.watch('items', resolve))
+    expect(items).toEqual([[9007199254740993n, new Date('2027-01-31T12:00:00Z')]])
+  }))
 
 describe('a bad client harms only itself', () => {
   it.each<[string, Attack, string]>([
@@ -87,13 +100,17 @@ describe('a bad client harms only itself', () => {
     [
       'deep nesting in a watch',
       (eve) => eve.write(`${JSON.stringify({ ...WATCH, n: 1 }).replace('[]', nested(50_000))}\n`),
-      'TOO_LARGE',
+      'INVALID_ARGUMENT',
     ],
     [
       'deep nesting in a query',
       (eve) => eve.write(`${JSON.stringify({ ...QUERY, body: [], n: 1 }).replace('[]', nested(1_000))}\n`),
       'INVALID_ARGUMENT',
     ],
+    ['an integer of 400 digits', (eve, world) => add(eve, world, '9'.repeat(400)), 'INVALID_ARGUMENT'],
+    ['a number beyond any double', (eve, world) => add(eve, world, '1e400'), 'INVALID_ARGUMENT'],
+    ['a number that would be rounded', (eve, world) => add(eve, world, '0.12345678901234567890'), 'INVALID_ARGUMENT'],
+    ['a duplicate key', (eve, world) => add(eve, world, '{"a":1,"a":2}'), 'INVALID_ARGUMENT'],
     ['a command without a key', (eve) => eve.request(ADD), 'INVALID_ARGUMENT'],
     ['a key from the future', (eve, world) => eve.request({ ...ADD, key: keyAt(world, 1_500) }), 'UNAVAILABLE'],
     ['an old key', (eve, world) => eve.request({ ...ADD, key: keyAt(world, -121_000) }), 'OUTCOME_UNKNOWN'],

@@ -34,7 +34,8 @@ function isTurn(turn: Partial<JournalTurn> | null | undefined): boolean {
 
 function parseOrNull(text: string): unknown {
   try {
-    return JSON.parse(text)
+    // `readFile` keeps a byte order mark, which `trim` drops.
+    return JSON.parse(text.trim())
   } catch {
     return null
   }
