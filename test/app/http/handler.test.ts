@@ -102,7 +102,10 @@ describe.each([
 
   /** Starts a server with the handler. Each test gets a cart of its own. */
   async function serve(cartId: string) {
-    const authenticate = (_: Request, { native }: AuthenticateContext<{ user: string }>) => native.user
+    const authenticate = (_: Request, { native }: AuthenticateContext<{ user: string }>) => ({
+      caller: native.user,
+      expiresAt: Date.now() + 3_600_000,
+    })
     const api = app.httpHandler({
       basePath,
       expose: [CART, expose(double, { authorize: 'everybody' })],
