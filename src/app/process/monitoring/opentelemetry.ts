@@ -1,11 +1,24 @@
 /** Connects an app's tracing to OpenTelemetry, which is an optional dependency. */
 
+import { createRequire } from 'node:module'
 import type { SpanContext } from '@opentelemetry/api'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type Logger, silentLogger } from '../../../common/base/ports.js'
 import type { Tracer } from '../../runtime/base/tracing.js'
 
 const TRACEPARENT = /^00-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})$/
+
+type Api = typeof import('@opentelemetry/api')
+
+let requireFromApp: NodeJS.Require | undefined
+
+/**
+ * Prefers the copy of the API that the app's module at `url` would import. A copy ignores a provider that was registered
+ * through an older one, and a runner's may be newer than a release's.
+ */
+export function useApiOf(url: string): void {
+  requireFromApp = createRequire(url)
+}
 
 /**
  * Implements the tracing port with the program's global tracer provider.
@@ -52,7 +65,12 @@ export async function runInTrace<T>(traceparent: string, action: () => Promise<T
 }
 
 /** The comment and the `catch` tell bundlers that the package may be missing. */
-function loadApi() {
+async function loadApi(): Promise<Api> {
+  try {
+    if (requireFromApp !== undefined) return requireFromApp('@opentelemetry/api')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'MODULE_NOT_FOUND') throw error
+  }
   return import(/* webpackIgnore: true */ '@opentelemetry/api').catch((cause: unknown) => {
     throw new HoldfastError('INVALID_ARGUMENT', 'tracing needs a package: npm install @opentelemetry/api', { cause })
   })

@@ -148,6 +148,8 @@ export class Compiler {
       input: file,
       write: false,
       platform: 'node',
+      // These are the rules of Node.js. A bundler's would choose files that it cannot load, or a second copy of a package.
+      resolve: { conditionNames: ['node', 'node-addons', 'module-sync'], mainFields: ['main'] },
       makeAbsoluteExternalsRelative: false,
       transform: {
         // This lowers decorators, which Node.js lacks, and `await using`. Natively that takes fewer microtasks, which can
