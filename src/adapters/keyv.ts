@@ -5,7 +5,6 @@
  */
 
 import { EventEmitter } from 'node:events'
-import type { IEventEmitter } from 'keyv'
 import { type Bucket, type Holdfast, HoldfastError, type TupleElement } from '../client/index.js'
 import { CallOrder } from './shared/call-order.js'
 import { failFast } from './shared/fail-fast.js'
@@ -43,7 +42,7 @@ export interface KeyvHoldfastOptions {
  * await cache.set('/about', '<h1>About us</h1>', 60_000)
  * ```
  */
-export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
+export class KeyvHoldfast extends EventEmitter {
   /** Keyv 4 and 5 enable `iterator()` only for stores that they know, so this one says 'redis'. It has no other effect. */
   readonly opts: Record<string, unknown> = { dialect: 'redis' }
   readonly #db: Holdfast
@@ -54,6 +53,8 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
   readonly #namespaces = new Set<string | undefined>()
   /** The number of error listeners when the namespace was last set. Each Keyv instance adds one just before that. */
   #knownListeners = 0
+  /** Keyv 6 passes keys without their namespace, so a call does not tell which instance has made it. */
+  #getsBareKeys = false
 
   /** Creates a store. This sends no request. */
   constructor(db: Holdfast, options: KeyvHoldfastOptions = {}) {
@@ -64,14 +65,25 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
     this.#bucket = db.bucket(prefixOf(options.prefix, 'keyv'))
   }
 
+  /** Only Keyv 6 reads this. Without capabilities, it passes a TTL to `set`, as the earlier versions do. */
+  get capabilities(): undefined {
+    this.#getsBareKeys = true
+    return undefined
+  }
+
   /** The namespace of all calls, which Keyv sets. Having none is a namespace of its own. */
   get namespace(): string | undefined {
     return this.#namespace
   }
 
-  /** Changes the namespace of later calls. Stored entries stay in theirs. */
+  /**
+   * Changes the namespace of later calls. Stored entries stay in theirs.
+   *
+   * @throws HoldfastError `FAILED_PRECONDITION` in Keyv 6, if another instance uses this store.
+   */
   set namespace(namespace: string | undefined) {
     const listeners = this.listenerCount('error')
+    if (this.#getsBareKeys && listeners > 1 && namespace !== this.#namespace) throw unknownNamespace()
     const isNewInstance = listeners > this.#knownListeners
     if (!isNewInstance) this.#namespaces.delete(this.#namespace)
     this.#namespaces.add(namespace)

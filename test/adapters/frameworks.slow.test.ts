@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite'
 import { deltaChannelHistoryTests, validate } from '@langchain/langgraph-checkpoint-validation'
-import { Keyv } from 'keyv'
+import { Keyv } from 'keyv5'
 import * as vitest from 'vitest'
 import { cachePages } from '../../docs/snippets/adapters/keyv.js'
 import { KeyvHoldfast } from '../../src/adapters/keyv.js'
@@ -70,8 +70,9 @@ describe('@keyv/test-suite', () => {
   const head = (namespace: string, key: string) => ['keyv', 'heads', 'tuple', namespace, `${namespace}:${key}`]
   beforeAll(() => split(head('keyv', '2'), head('keyv', 'foo'), head('keyv', 'foo2'), head('keyv2', '2')))
 
-  keyvTestSuite(vitest, Keyv, () => new KeyvHoldfast(db))
-  keyvIteratorTests(vitest, Keyv, () => new KeyvHoldfast(db))
+  // The suite is for Keyv 5, but its types find the installed 6.
+  keyvTestSuite(vitest, Keyv as never, () => new KeyvHoldfast(db))
+  keyvIteratorTests(vitest, Keyv as never, () => new KeyvHoldfast(db))
 
   it('ran on ranges that divide its keys', async () => {
     await new Keyv({ store: new KeyvHoldfast(db) }).set('foo', 'bar')

@@ -1,4 +1,5 @@
-import { Keyv } from 'keyv'
+import { Keyv as Keyv6 } from 'keyv'
+import { Keyv as Keyv5 } from 'keyv5'
 import { describe, expect, it } from 'vitest'
 import { KeyvHoldfast } from '../../src/adapters/keyv.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -7,11 +8,16 @@ import { noise, ODD_NAMES, simulated, whileLeadersCrash } from './fixtures.js'
 const TWO_MB = noise(1_500_000)
 const LARGE = noise(300_000)
 
-const open = (db: Holdfast, namespace = 'app') =>
-  new Keyv({ store: new KeyvHoldfast(db), namespace, throwOnErrors: true })
+type Keyv = Keyv5
 const entriesOf = (keyv: Keyv) => Array.fromAsync<unknown>(keyv.iterator!(undefined))
 
-describe('KeyvHoldfast', () => {
+describe.each([
+  [5, Keyv5],
+  [6, Keyv6 as unknown as typeof Keyv5],
+])('KeyvHoldfast in Keyv %i', (version, Keyv) => {
+  const open = (db: Holdfast, namespace = 'app') =>
+    new Keyv({ store: new KeyvHoldfast(db), namespace, throwOnErrors: true })
+
   it(
     'stores 2 MB',
     simulated(async (cluster) => {
@@ -32,7 +38,8 @@ describe('KeyvHoldfast', () => {
   )
 
   it.each([
-    [0, true],
+    // Keyv 6 itself takes 0 for expired.
+    [0, version === 5],
     [0.4, false],
     [999.5, false],
     [-5, false],
@@ -92,43 +99,32 @@ describe('KeyvHoldfast', () => {
   )
 
   it(
-    'keeps the entries of two instances that share a store where their own stores would',
+    "keeps a key that begins with another namespace out of that namespace's entries",
     simulated(async ({ db }) => {
-      const store = new KeyvHoldfast(db)
-      const first = new Keyv({ store, namespace: 'first' })
-      await first.set('key', 1)
-      await new Keyv({ store, namespace: 'second' }).set('key', 2)
-      await first.set('later', 3)
-      expect(await first.get('key')).toBe(1)
-      expect([await open(db, 'second').get('key'), await open(db, 'first').get('later')]).toEqual([2, 3])
-    }),
-  )
-
-  it.each<[string, boolean, (keyv: Keyv) => Promise<unknown>]>([
-    ['clear', true, (keyv) => keyv.clear()],
-    ['list', true, entriesOf],
-    ['set a key without a prefix in', false, (keyv) => keyv.set('key', 2)],
-  ])(
-    'refuses to %s a store that two namespaces share',
-    simulated(async ({ db }, _: string, useKeyPrefix: boolean, call: (keyv: Keyv) => Promise<unknown>) => {
-      const options = { useKeyPrefix, throwOnErrors: true }
-      const own = new Keyv({ ...options, store: new KeyvHoldfast(db), namespace: 'second' })
-      await own.set('key', 1)
-      const store = new KeyvHoldfast(db)
-      const [first] = ['first', 'second'].map((namespace) => new Keyv({ ...options, store, namespace }))
-      await expect(call(first!)).rejects.toThrow('give each its own KeyvHoldfast')
-      expect(await own.get('key')).toBe(1)
+      const [first, second] = [open(db, 'first'), open(db, 'second')]
+      await first.set('second:key', 1)
+      expect(await entriesOf(second)).toEqual([])
+      expect(await entriesOf(first)).toEqual([['second:key', 1]])
     }),
   )
 
   it(
-    "does not take the user's own error listener for a second instance",
+    'lets instances of one namespace share a store',
     simulated(async ({ db }) => {
-      const keyv = new Keyv({ store: new KeyvHoldfast(db).on('error', () => {}), throwOnErrors: true })
+      const store = new KeyvHoldfast(db)
+      const [first, second] = [new Keyv({ store, namespace: 'app' }), new Keyv({ store, namespace: 'app' })]
+      await first.set('key', 1)
+      expect(await second.get('key')).toBe(1)
+    }),
+  )
+
+  it(
+    'lets its only instance change the namespace',
+    simulated(async ({ db }) => {
+      const keyv = open(db)
       keyv.namespace = 'renamed'
       await keyv.set('key', 1)
-      await keyv.clear()
-      expect(await keyv.has('key')).toBe(false)
+      expect(await open(db, 'renamed').get('key')).toBe(1)
     }),
   )
 
@@ -152,6 +148,64 @@ describe('KeyvHoldfast', () => {
       })
       expect(crashes).toBeGreaterThan(0)
       expect(await open(cluster.client()).getMany(values.map((_, index) => `key ${index}`))).toEqual(values)
+    }),
+  )
+})
+
+describe('a shared store in Keyv 5', () => {
+  const open = (db: Holdfast, namespace: string) => new Keyv5({ store: new KeyvHoldfast(db), namespace })
+
+  it(
+    'keeps the entries of two instances that share a store where their own stores would',
+    simulated(async ({ db }) => {
+      const store = new KeyvHoldfast(db)
+      const first = new Keyv5({ store, namespace: 'first' })
+      await first.set('key', 1)
+      await new Keyv5({ store, namespace: 'second' }).set('key', 2)
+      await first.set('later', 3)
+      expect(await first.get('key')).toBe(1)
+      expect([await open(db, 'second').get('key'), await open(db, 'first').get('later')]).toEqual([2, 3])
+    }),
+  )
+
+  it.each<[string, boolean, (keyv: Keyv) => Promise<unknown>]>([
+    ['clear', true, (keyv) => keyv.clear()],
+    ['list', true, entriesOf],
+    ['set a key without a prefix in', false, (keyv) => keyv.set('key', 2)],
+  ])(
+    'refuses to %s a store that two namespaces share',
+    simulated(async ({ db }, _: string, useKeyPrefix: boolean, call: (keyv: Keyv) => Promise<unknown>) => {
+      const options = { useKeyPrefix, throwOnErrors: true }
+      const own = new Keyv5({ ...options, store: new KeyvHoldfast(db), namespace: 'second' })
+      await own.set('key', 1)
+      const store = new KeyvHoldfast(db)
+      const [first] = ['first', 'second'].map((namespace) => new Keyv5({ ...options, store, namespace }))
+      await expect(call(first!)).rejects.toThrow('give each its own KeyvHoldfast')
+      expect(await own.get('key')).toBe(1)
+    }),
+  )
+
+  it(
+    "does not take the user's own error listener for a second instance",
+    simulated(async ({ db }) => {
+      const keyv = new Keyv5({ store: new KeyvHoldfast(db).on('error', () => {}), throwOnErrors: true })
+      keyv.namespace = 'renamed'
+      await keyv.set('key', 1)
+      await keyv.clear()
+      expect(await keyv.has('key')).toBe(false)
+    }),
+  )
+})
+
+describe('a shared store in Keyv 6', () => {
+  it.each([[{ namespace: 'first' }], [{}]])(
+    'refuses another namespace on the store of an instance with the options %j',
+    simulated(async ({ db }, options: { namespace?: string }) => {
+      const store = new KeyvHoldfast(db)
+      const first = new Keyv6({ ...options, store })
+      await first.set('key', 1)
+      expect(() => new Keyv6({ store, namespace: 'second' })).toThrow('give each its own KeyvHoldfast')
+      expect(await first.get('key')).toBe(1)
     }),
   )
 })

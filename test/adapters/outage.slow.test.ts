@@ -76,6 +76,7 @@ it('Keyv reports misses without waiting for a real node that has stopped', async
   const db = await connect({ endpoints: [node.client], timeout: '1m' })
   fixture.onCleanup(() => db.close())
   const cache = new Keyv({ store: new KeyvHoldfast(db) })
+  cache.on('error', () => {})
   await cache.set('page', 'html')
   await node.stop()
   for (let request = 0; request < 100; request++) expect(await cache.get('page')).toBeUndefined()
