@@ -13,6 +13,8 @@ async function refresh() {
   // This leaves out the history of the charts, which the page has already.
   url.searchParams.set('refresh', 'true')
   const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) })
+  // The session has ended.
+  if (response.redirected) return location.reload()
   const next = new DOMParser().parseFromString(await response.text(), 'text/html')
   if (!response.ok) throw new Error(next.querySelector('#content')?.textContent ?? response.statusText)
   if (isPaused) return
@@ -66,11 +68,6 @@ document.addEventListener('click', ({ target }) => {
   isPaused = !isPaused
   target.textContent = isPaused ? 'Paused' : 'Live'
   target.classList.toggle('good', !isPaused)
-})
-
-// The second click of a double click could land on the next page, and answer the next question.
-document.addEventListener('click', (event) => {
-  if (event.detail > 1 && event.target.matches('form[method=post] button')) event.preventDefault()
 })
 
 await updateCharts()

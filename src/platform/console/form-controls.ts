@@ -3,13 +3,20 @@ import { valueToJson } from '../../client/data/value-json.js'
 import { type Content, type Html, html } from './html.js'
 import { type Params, urlOf } from './layout.js'
 
+/** The name of a search form's button. If such a request fails, the user returns to the form. */
+export const SEARCH_FIELD = 'search'
+
 /** Renders a GET form that opens `path` with the `fixed` parameters and the form's fields. */
 export function search(path: string, fixed: Params, fields: Content, label: string): Html {
   const [target, query] = urlOf(path, fixed).split('?')
   const hidden = [...new URLSearchParams(query)].map(
     ([name, each]) => html`<input type="hidden" name="${name}" value="${each}">`,
   )
-  return html`<form action="${target}">${hidden}${fields}<button>${label}</button></form>`
+  return html`<form action="${target}">${hidden}${fields}<button name="${SEARCH_FIELD}">${label}</button></form>`
+}
+
+export function postForm(url: string, controls: Content, style?: string): Html {
+  return html`<form method="post" action="${url}" class="${style}">${controls}</form>`
 }
 
 export function field(label: string, name: string, initial: string | number | undefined, type = 'text'): Html {
@@ -34,5 +41,5 @@ export function action(
     data &&
     html`<textarea name="data" aria-label="${data}" placeholder="${data}, as JSON" required>${initial !== undefined && JSON.stringify(valueToJson(initial))}</textarea>`
   const confirmation = isIrreversible && html`<label><input type="checkbox" required> ${warning}</label>`
-  return html`<form method="post" action="${url}">${input}<button class="${isIrreversible && 'bad'}">${label}</button>${confirmation}</form>`
+  return postForm(url, html`${input}<button class="${isIrreversible && 'bad'}">${label}</button>${confirmation}`)
 }

@@ -6,6 +6,7 @@ import { valueToJson } from '../../client/data/value-json.js'
 import { isWithinDepth } from '../../common/base/checks.js'
 import { durationText } from './commit-text.js'
 import { type Content, type Html, html, raw } from './html.js'
+import { abridged } from './long-texts.js'
 
 export type Params = Readonly<Record<string, string | number | undefined>>
 
@@ -31,6 +32,8 @@ export type Section = (typeof NAVIGATION)[keyof typeof NAVIGATION][number]
 
 /** Route patterns. Entity and run ids go in the query string, since an id such as `..` cannot be a path segment. */
 export const PATHS = {
+  login: '/login',
+  logout: '/logout',
   node: '/nodes/:id',
   app: '/apps/:app',
   logs: '/apps/:app/logs',
@@ -101,29 +104,39 @@ const TONES = {
   ],
 }
 
+/** What surrounds a page. */
+export interface Frame {
+  /** Undefined on a page that belongs to no section. */
+  readonly section?: Section | undefined
+  readonly isLive?: true | undefined
+  /** The outcome of the form that has led here. */
+  readonly notice?: Content
+  /** That form, if it has failed. assets/console/forms.js fills it in again. */
+  readonly failedForm?: { readonly target: string; readonly fields: Params } | undefined
+  /** Who is logged in. */
+  readonly account?: Content
+}
+
 /** Renders a whole page. On a live one, assets/console/live.js keeps `#header` and `#content` current. */
-export function renderDocument(
-  { title, status, trail, tools, isStatic, body }: Page,
-  route: { readonly section: Section; readonly isLive?: true } | undefined,
-  notice: Content,
-): string {
+export function renderDocument({ title, status, trail, tools, isStatic, body }: Page, frame: Frame): string {
   const tab = (name: Section) =>
-    html`<a href="/${name !== 'overview' && name}"${name === route?.section && html` aria-current="page"`}>${name}</a>`
+    html`<a href="/${name !== 'overview' && name}"${name === frame.section && html` aria-current="page"`}>${name}</a>`
   const tabs = Object.entries(NAVIGATION).map(([group, names]) => [
     group && html`<small>${group}</small>`,
     names.map(tab),
   ])
-  const isLive = route?.isLive && !isStatic
+  const isLive = frame.isLive && !isStatic
   return html`<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
 <title>${title} · Holdfast</title><link rel="icon" href="data:,">
 <link rel="stylesheet" href="/assets/uplot.css"><link rel="stylesheet" href="/assets/console.css">
-${isLive && LIVE_SCRIPT}
-<aside><nav><strong>Holdfast</strong>${tabs}</nav></aside>
+<script type="module" src="/assets/forms.js"></script>${isLive && LIVE_SCRIPT}
+<aside><nav><strong>Holdfast</strong>${tabs}${frame.account}</nav></aside>
 <main><header id="header">${trail && html`<div class="trail">${trail.map((part, at) => [at > 0 && ' / ', part])}</div>`}
 <h1>${title}</h1>${status && html`<span id="status">${badge(status)}</span>`}
 <div class="tools">${tools}${isLive && html`<button id="live" class="good" title="Pause or resume refreshing">Live</button>`}</div></header>
-<p id="stale" class="note warn" aria-live="polite" hidden></p>${notice}<div id="content">${body}</div></main></html>`.toString()
+<p id="stale" class="note warn" aria-live="polite" hidden></p>
+<div id="notice" data-failed-form="${JSON.stringify(frame.failedForm)}">${frame.notice}</div><div id="content">${body}</div></main></html>`.toString()
 }
 
 /** Fills in the `:name` parameters of a route pattern, and appends the other parameters as a query string. */
@@ -225,7 +238,7 @@ export function count(number: number): string {
   return number.toLocaleString('en')
 }
 
-/** Renders a value as JSON. Long values are collapsed unless `isOpen` is set. */
+/** Renders a value as JSON. Long values are collapsed and abridged, unless `isOpen` is set. */
 export function value(data: unknown, { isOpen = false } = {}): Content {
   if (data === undefined) return null
   if (!isWithinDepth(data, ROW_DEPTH_MAX)) return dim('nested too deeply to be shown')
@@ -233,10 +246,8 @@ export function value(data: unknown, { isOpen = false } = {}): Content {
   const json = valueToJson(data)
   const line = JSON.stringify(json)
   if (line.length <= INLINE_LENGTH_MAX) return html`<code>${line}</code>`
-  const text =
-    line.length > VALUE_LENGTH_MAX
-      ? `${line.slice(0, VALUE_LENGTH_MAX)}… (truncated; use the CLI to see everything)`
-      : JSON.stringify(json, null, 2)
+  // Indentation could multiply the size of a long value.
+  const text = line.length > VALUE_LENGTH_MAX ? line : JSON.stringify(json, null, 2)
   if (isOpen) return html`<pre>${text}</pre>`
-  return html`<details><summary><code>${line.slice(0, INLINE_LENGTH_MAX)}…</code></summary><pre>${text}</pre></details>`
+  return html`<details><summary><code>${line.slice(0, INLINE_LENGTH_MAX)}…</code></summary><pre>${text === line ? abridged(line, VALUE_LENGTH_MAX) : text}</pre></details>`
 }

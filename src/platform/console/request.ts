@@ -7,18 +7,19 @@ import type { Labels } from '../../app/model/workflow/api/types.js'
 import { listOfIntactApps } from '../../app/runtime/base/row-shapes.js'
 import { type Problem, unlessAborted } from '../../app/runtime/diagnostics/problems.js'
 import { readApps, readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
+import { encodeKey } from '../../client/data/keys.js'
 import { valueFromJson } from '../../client/data/value-json.js'
 import type { Holdfast } from '../../client/types.js'
-import type { Permissions } from '../../common/access/permissions.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { parseJson } from '../../common/json/text.js'
-import { type AppHealth, type HealthQuery, permissionsOf, readAppHealth, readPermissionOf } from '../deploy/health.js'
+import { type AppHealth, type HealthQuery, readAppHealth } from '../deploy/health.js'
 import type { ActivityHistory } from './activity/history.js'
 import { ActivityMonitor } from './activity/monitor.js'
 import type { Figures } from './figures.js'
 import type { ConsolePorts } from './ports.js'
 import { withReadBudget } from './read-budget.js'
+import { ANYBODY, type Viewer } from './viewer.js'
 
 export const PAGE_ROWS = 50
 export const ENTITY_CATEGORIES: readonly EntityCategory[] = ['entity', 'workflow', 'consumer', 'scheduler', 'limiter']
@@ -43,22 +44,38 @@ export class ConsoleRequest {
   readonly db: Holdfast
   /** Whether the user may read a row. */
   readonly mayRead: HealthQuery['mayRead']
+  readonly #viewer: Viewer
   readonly #memory: ConsoleMemory
   readonly #ports: ConsolePorts
   readonly #params: Readonly<Record<string, string>>
   #query: HealthQuery | undefined
-  #permissions: Promise<Permissions> | undefined
 
   constructor(
     ports: ConsolePorts,
     params: Readonly<Record<string, string>>,
     memory: ConsoleMemory = { figures: [], activity: new ActivityMonitor(ports) },
+    viewer = ANYBODY,
   ) {
     this.db = withReadBudget(ports.db)
-    this.mayRead = readPermissionOf(ports.db)
+    this.mayRead = async (key) => viewer.permissions.allowsKey('read', encodeKey(key))
+    this.#viewer = viewer
     this.#memory = memory
     this.#ports = ports
     this.#params = params
+  }
+
+  /** Whether the user has a permission. A page offers only the actions that the user may take. */
+  may(verb: 'call' | 'inspect' | 'repair' | 'host', { app, type }: { app: string; type: string }): boolean {
+    return this.#viewer.permissions.allowsApp(verb, app, type)
+  }
+
+  /**
+   * Refuses an action whose target is no longer the one that its page has shown. The form names that in the parameter
+   * `shown`, which a script may leave out.
+   */
+  expectShown(target: string, ...current: readonly (string | number | undefined)[]): void {
+    const shown = this.optional('shown')
+    if (shown !== undefined && !current.some((each) => String(each) === shown)) throw changedSinceShown(target)
   }
 
   /** Returns a parameter, or undefined if it is missing or empty. */
@@ -112,8 +129,7 @@ export class ConsoleRequest {
   async activity(app: string, { ageMsMax }: { ageMsMax: number }): Promise<ActivityHistory | null> {
     const { db } = this.#ports
     const { activity } = this.#memory
-    this.#permissions ??= permissionsOf(db)
-    if (!(await this.#permissions).allowsApp('inspect', app, '*')) return null
+    if (!this.may('inspect', { app, type: '*' })) return null
     await unlessAborted(activity.refresh(app, db, ageMsMax), AbortSignal.timeout(READING_WAIT_MS)).catch(() => {})
     return activity.historyOf(app)
   }
@@ -173,10 +189,7 @@ export class ConsoleRequest {
 
   /** Returns the key of the entity or run named by the `app`, `type` and `id` parameters. */
   async entityKey(category: EntityCategory): Promise<EntityKey> {
-    const { app, type, shards } = await this.storedType(category)
-    const id = this.text('id')
-    expectId('id', id)
-    return { shard: { app, type, number: shardNumber(id, shards) }, id }
+    return entityKeyOf(await this.storedType(category), this.text('id'))
   }
 
   async withApp<T>(action: (app: App) => Promise<T>): Promise<T> {
@@ -199,6 +212,19 @@ export class ConsoleRequest {
   #throwInvalid(name: string, expected: string): never {
     throw invalidArgument(name, this.optional(name), expected)
   }
+}
+
+export function entityKeyOf({ app, type, shards }: StoredEntityType, id: string): EntityKey {
+  expectId('id', id)
+  return { shard: { app, type, number: shardNumber(id, shards) }, id }
+}
+
+export function changedSinceShown(target: string): HoldfastError {
+  const problem = `${target} has changed since the page showed it, so nothing was done`
+  return new HoldfastError(
+    'FAILED_PRECONDITION',
+    `${problem}; check that the action still applies, and submit it again`,
+  )
 }
 
 /** Reads one page of rows. If more follow, `last` is the row after which the next page starts. */

@@ -23,7 +23,11 @@ export async function openConsole({ operator, rack }: Site, browser: Browser): P
     systemd-cat holdfast console --listen ${address} &> /dev/null &
     curl -sS --retry 60 --retry-delay 1 --retry-connrefused --output /dev/null ${address}`)
   await operator.forward(address)
-  const page = await browser.newPage({ httpCredentials: { username: 'ann', password } })
+  const page = await browser.newPage()
+  await page.goto(`http://${address}/login`)
+  await page.getByLabel('User').fill('ann')
+  await page.getByLabel('Password').fill(password)
+  await Promise.all([page.waitForEvent('load'), page.getByRole('button', { name: 'Log in' }).click()])
   return async (path, name) => {
     await page.goto(`http://${address}${path}`)
     const text = await page.locator('main').innerText()

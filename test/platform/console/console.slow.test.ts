@@ -611,7 +611,7 @@ describe('the console', () => {
     [missingRun, 404],
     ['/nowhere', 404],
     ['/workflows/shop/verify-seller/run', 400],
-    ['/data?prefix=[', 400],
+    ['/data?start=[', 400],
     ['/data?prefix=[]', 200],
   ])('answers %s with status %i', async (path, status) => {
     expect((await fetch(running.url + path)).status).toBe(status)

@@ -12,6 +12,7 @@ import { entityExists, readTail } from '../base/log.js'
 import type { EntityAddress } from '../base/messages.js'
 import { entityIds } from '../storage/inspect/lists.js'
 import { type AppContext, requestRepair, requireEntityType } from './built-in.js'
+import { expectEntityOfRevision } from './erasure.js'
 
 /** Implements `App.listEntities`. */
 export async function* listEntities(
@@ -54,10 +55,12 @@ export function entityRestorer(context: AppContext): EntityRestorer {
   }
 }
 
-export async function deleteEntity(context: AppContext, { type, id }: EntityAddress): Promise<boolean> {
+/** `shown` is a revision of the entity that the caller means. By default, that is whichever has the id now. */
+export async function deleteEntity(context: AppContext, { type, id }: EntityAddress, shown?: number): Promise<boolean> {
   const { app, shards } = await requireEntityType(context, 'entity', type)
   const { tail, suspension } = await readTail(context.db, { shard: { app, type, number: shardNumber(id, shards) }, id })
   if (!entityExists(tail) && suspension === null) return false
+  expectEntityOfRevision({ type, id }, tail, shown)
   // The request names the revision that was seen, so that a retry cannot delete an entity that was created since.
   const request = { op: 'delete', type, id, revision: tail?.revision ?? 0 } as const
   await requestRepair(context, request, `${type}/${id} may have been deleted`)

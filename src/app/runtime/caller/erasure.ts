@@ -4,6 +4,7 @@
  */
 import { nominalBackoffMs } from '../../../common/base/backoff.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import type { LogTail } from '../../model/entity/log/log-tail.js'
 import { shardNumber } from '../../model/entity/rows.js'
 import { readTail } from '../base/log.js'
 import type { EntityAddress, ErasureRequest, Obstacle } from '../base/messages.js'
@@ -11,14 +12,27 @@ import { type AppContext, requestRepair, requireEntityType } from './built-in.js
 
 const POLL_BACKOFF = { initialMs: 20, maxMs: 500 }
 
-export async function eraseHistory(context: AppContext, { type, id }: EntityAddress): Promise<void> {
+/** `shown` is the last revision that the caller has seen, by default the current one. */
+export async function eraseHistory(context: AppContext, { type, id }: EntityAddress, shown?: number): Promise<void> {
   const { app, shards } = await requireEntityType(context, 'entity', type)
   const { tail } = await readTail(context.db, { shard: { app, type, number: shardNumber(id, shards) }, id })
-  const request = { op: 'eraseHistory', type, id, revision: tail?.revision ?? 0 } as const
+  expectEntityOfRevision({ type, id }, tail, shown)
+  const request = { op: 'eraseHistory', type, id, revision: shown ?? tail?.revision ?? 0 } as const
   await untilUnobstructed(context, `the history of ${type}/${id} was not erased`, () =>
     requestErasure(context, request),
   )
   await passTombstones(context)
+}
+
+/** Refuses a change if the entity has been created or deleted after the revision that the caller has seen. */
+export function expectEntityOfRevision(
+  { type, id }: EntityAddress,
+  tail: LogTail | null,
+  shown: number | undefined,
+): void {
+  if (shown === undefined || tail === null || (tail.snapshot.createdRevision ?? tail.revision) <= shown) return
+  const problem = `${type}/${id} has been deleted or created again since revision ${shown}, so nothing was done`
+  throw new HoldfastError('FAILED_PRECONDITION', `${problem}; check that the action still applies`)
 }
 
 export async function requestErasure(context: AppContext, request: ErasureRequest): Promise<Obstacle | null> {

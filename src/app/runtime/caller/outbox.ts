@@ -15,11 +15,12 @@ export async function* listOutbox(context: AppContext, type: string, id?: string
   yield* listWaitingMessages(context.db, await requireSenderType(context, type), id)
 }
 
-/** Implements `App.discardWaitingMessages`. */
+/** Implements `App.discardWaitingMessages`. It spares the messages that were sent after the revision `shown`. */
 export async function discardOutbox(
   context: AppContext,
   { type, id }: EntityAddress,
   options: DiscardWaitingMessagesOptions,
+  shown?: number,
 ): Promise<number> {
   expectOptions(options, { to: 'a string' })
   const [, receiverType = '', receiverId = null] = /^([^/]+)(?:\/(.+))?$/s.exec(options.to) ?? []
@@ -34,7 +35,7 @@ export async function discardOutbox(
     id,
     receiverType,
     receiverId,
-    revision: tail.revision,
+    revision: shown ?? tail.revision,
   }
   const doubt = `some messages from ${type}/${id} to ${options.to} may have been discarded`
   // Each request discards a limited number. The revision in it protects the messages that are sent from now on.

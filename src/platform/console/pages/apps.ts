@@ -129,7 +129,7 @@ export async function appPage(request: ConsoleRequest): Promise<Page> {
       errors && errorsSection(request, app, errors),
       section('Hosts', deployment ? plannedHostsTable(deployment) : await hostsTable(request, [app])),
       releases && section('Releases', releasesTable(releases, deployment?.failedRelease ?? null)),
-      schedules.length > 0 && section('Schedules', schedulesTable(app, schedules)),
+      schedules.length > 0 && section('Schedules', schedulesTable(request, app, schedules)),
       logs && section('Recent logs', logsTable(app, logs)),
     ],
   }

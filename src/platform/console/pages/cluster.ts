@@ -7,12 +7,13 @@ import { charts, nodeCharts } from '../charts.js'
 import { clusterFigures, storeCharts } from '../figures.js'
 import { type Content, type Html, html } from '../html.js'
 import { badge, count, dim, duration, facts, lines, link, PATHS, type Page, section, size, table } from '../layout.js'
+import { unlessUnanswered } from '../outage.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 import { nodeLink, rangeLink } from './placement.js'
 
 /** Shows the load of the store, the nodes, and one page of ranges with their leaders and replication lag. */
 export async function clusterPage(request: ConsoleRequest): Promise<Page> {
-  const status = await request.db.cluster.status()
+  const status = await unlessUnanswered(request.db.cluster.status())
   const { cluster, nodes, ranges } = status
   const samples = [...request.history, { time: Date.now(), cluster: clusterFigures(status), apps: null }]
   const from = request.number('from') ?? 0
@@ -83,7 +84,7 @@ function oldestLockOf({ transactions }: NodeReport): Content {
 /** Shows one node: its addresses, its load, and one page of its replicas. */
 export async function nodePage(request: ConsoleRequest): Promise<Page> {
   const id = request.number('id')
-  const { cluster, nodes, ranges } = await request.db.cluster.status()
+  const { cluster, nodes, ranges } = await unlessUnanswered(request.db.cluster.status())
   const node = nodes.find((each) => each.id === id)
   if (node === undefined) throw new RejectedError('NOT_FOUND', `the cluster has no node ${id}`)
   const own = ranges.filter(({ replicas }) => replicas.includes(node.id))

@@ -1,3 +1,4 @@
+import { keys } from '../../../app/model/entity/rows.js'
 import { readConsumer } from '../../../app/runtime/storage/inspect/consumers.js'
 import { readHosts } from '../../../app/runtime/storage/inspect/lists.js'
 import { describeRetentionHold } from '../commit-text.js'
@@ -29,31 +30,40 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
       [
         count(missed),
         missed > 0 &&
-          action(urlOf('/consumers', { app, type, action: 'acknowledge' }), 'Acknowledge', { isIrreversible: true }),
+          request.may('repair', { app, type }) &&
+          action(urlOf('/consumers', { app, type, action: 'acknowledge', shown: missed }), 'Acknowledge', {
+            isIrreversible: true,
+          }),
       ],
       describeRetentionHold(retentionHoldMs),
     ]
   })
   const deadLetterSections = all.map(({ app, type, source, deadLetters }) => {
+    const mayRepair = request.may('repair', { app, type })
     const failed = deadLetters.map(({ id, revision, commits, error }) => [
       link(PATHS.entity, { app, type: source, id, revision }, `${source}/${id}`),
       error,
       count(commits - 1),
-      action(urlOf('/consumers', { app, type, id, skip: revision }), `Skip revision ${revision}`, {
-        isIrreversible: true,
-      }),
+      mayRepair &&
+        action(urlOf('/consumers', { app, type, id, skip: revision }), `Skip revision ${revision}`, {
+          isIrreversible: true,
+        }),
     ])
-    const retry = action(urlOf('/consumers', { app, type }), 'Retry all now')
+    const retry = mayRepair && action(urlOf('/consumers', { app, type }), 'Retry all now')
     return (
       failed.length > 0 &&
       html`<h2>Commits that ${type} cannot consume</h2>${retry}${table(['Entity', 'Error', 'Later commits waiting', ''], failed)}`
     )
   })
-  const deletions = all
-    .filter(({ app, type }) => !isHosted(app, type))
-    .map(({ app, type }) =>
-      action(urlOf('/consumers', { app, type, action: 'delete' }), `Delete ${app} / ${type}`, { isIrreversible: true }),
-    )
+  // The console deletes the rows itself, which takes the permission of a host.
+  const deletable = all.filter((each) => !isHosted(each.app, each.type) && request.may('host', each))
+  const deletions = await Promise.all(
+    deletable.map(async ({ app, type }) => {
+      const shown = await readRegistrationVersion(request, { app, type })
+      const url = urlOf('/consumers', { app, type, action: 'delete', shown })
+      return action(url, `Delete ${app} / ${type}`, { isIrreversible: true })
+    }),
+  )
   const unhosted =
     deletions.length > 0 &&
     section('Consumers without a host', html`<div class="card">${DELETION_ADVICE}${deletions}</div>`)
@@ -73,14 +83,22 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
   }
 }
 
+/** A consumer that is deleted and created again has another. */
+async function readRegistrationVersion({ db }: ConsoleRequest, { app, type }: { app: string; type: string }) {
+  return (await db.getEntry(keys.entityTypes(app, type)))?.version
+}
+
 /** Deletes a consumer, acknowledges missed commits, skips the dead letter named by `id` and `skip`, or retries all. */
 export async function repairConsumer(request: ConsoleRequest): Promise<string> {
-  const { type } = await request.storedType('consumer')
+  const stored = await request.storedType('consumer')
+  const { type } = stored
   if (request.optional('action') === 'delete') {
+    request.expectShown(`the consumer ${type}`, await readRegistrationVersion(request, stored))
     await request.withApp((app) => app.consumer(type).delete())
     return `Deleted ${type}.`
   }
   if (request.optional('action') === 'acknowledge') {
+    request.expectShown(`what ${type} has missed`, (await readConsumer(request.db, stored)).missed)
     await request.withApp((app) => app.consumer(type).acknowledgeMissed())
     return `The missed commits of ${type} are acknowledged.`
   }

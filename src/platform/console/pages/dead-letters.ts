@@ -23,7 +23,8 @@ export async function deadLettersPage(request: ConsoleRequest): Promise<Page> {
     `${name} to ${type}/${to}`,
     value(args),
     reason,
-    html`<div class="actions">${resend(id, code)}${action(urlOf(PATHS.deadLetters, { ...params, id, action: 'discard' }), 'Discard', { isIrreversible: true })}</div>`,
+    request.may('repair', stored) &&
+      html`<div class="actions">${resend(id, code)}${action(urlOf(PATHS.deadLetters, { ...params, id, action: 'discard' }), 'Discard', { isIrreversible: true })}</div>`,
   ])
   const body = html`${table(['Sender', 'Sent', 'Message', 'Arguments', 'Reason', ''], rows, 'No dead letters.')}
 <p>${page.last && link(PATHS.deadLetters, { ...params, after: page.last.id }, 'More dead letters')}</p>`
@@ -34,6 +35,8 @@ export async function deadLettersPage(request: ConsoleRequest): Promise<Page> {
 export async function repairDeadLetter(request: ConsoleRequest): Promise<string> {
   const verb = request.text('action')
   if (verb !== 'resend' && verb !== 'discard') throw invalidArgument('action', verb, 'resend or discard')
+  // During an outage, this read fails sooner than the change would.
+  await request.storedType('entity', 'consumer')
   const force = request.optional('force') === 'true'
   const existed = await request.withApp((app) => app[`${verb}DeadLetter`](request.text('id'), { force }))
   if (!existed) return 'The dead letter no longer exists.'

@@ -1,7 +1,8 @@
 /** The lists of entity types and of their entities. */
 
-import { type FailureKind, keys, type Suspension, shardNumber } from '../../../app/model/entity/rows.js'
-import { describeEntityFailure, listFailures } from '../../../app/runtime/storage/inspect/failures.js'
+import { type EntityKey, entityName, type FailureKind, keys, type Suspension } from '../../../app/model/entity/rows.js'
+import { readTail } from '../../../app/runtime/base/log.js'
+import { describeEntityFailure, listFailures, readFailures } from '../../../app/runtime/storage/inspect/failures.js'
 import { entityIds, type StoredEntityType, typeLabel } from '../../../app/runtime/storage/inspect/lists.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Version } from '../../../common/base/ids.js'
@@ -10,7 +11,7 @@ import { action, field, search } from '../form-controls.js'
 import { type Html, html } from '../html.js'
 import { buttonLink, count, dim, link, PATHS, type Page, type Params, table, time, urlOf } from '../layout.js'
 import { entityLink, problemBadges, problemList, problemsOfType } from '../problems.js'
-import { type ConsoleRequest, ENTITY_CATEGORIES, firstPage } from '../request.js'
+import { type ConsoleRequest, ENTITY_CATEGORIES, entityKeyOf, firstPage } from '../request.js'
 import { indexesSection } from './indexes.js'
 
 /** The lists of entities that have a problem, by the value of the parameter `only`. */
@@ -89,7 +90,7 @@ export async function entitiesPage(request: ConsoleRequest): Promise<Page> {
   return {
     title: `Entities of ${type}`,
     trail: [link('/entities', {}, 'Entities'), app],
-    tools: buttonLink(PATHS.call, { app, type }, 'Call a command', 'primary'),
+    tools: request.may('call', stored) && buttonLink(PATHS.call, { app, type }, 'Call a command', 'primary'),
     body: [
       problemList(problemsOfType(problems, stored)),
       indexes && [indexes, html`<h2>Entities</h2>`],
@@ -110,14 +111,16 @@ async function problemEntitiesPage(request: ConsoleRequest): Promise<Page> {
   const page = await (only === 'suspended' ? readSuspended(request, stored) : readFailing(request, stored, only))
   // Runs and the other built-in types depend on their messages.
   const mayDiscard = only === 'outbox' && (stored.category === 'entity' || stored.category === 'consumer')
-  const rows = page.rows.map(({ id, since, cause, subject }) => [
-    entityLink(stored, id),
-    time(since),
-    cause,
-    button === null
-      ? mayDiscard && discardForm(PATHS.entities, { ...params, id }, subject)
-      : action(urlOf(PATHS.entities, { ...params, id }), button),
-  ])
+  const formOf = async ({ id, since, subject }: (typeof page.rows)[number]) => {
+    if (!request.may('repair', stored)) return null
+    if (button !== null) return action(urlOf(PATHS.entities, { ...params, id, shown: since }), button)
+    if (!mayDiscard) return null
+    const { tail } = await readTail(request.db, entityKeyOf(stored, id))
+    return discardForm(PATHS.entities, { ...params, id, shown: tail?.revision ?? 0 }, subject)
+  }
+  const rows = await Promise.all(
+    page.rows.map(async (row) => [entityLink(stored, row.id), time(row.since), row.cause, await formOf(row)]),
+  )
   return {
     title: `${title} of ${typeLabel(stored.type)}`,
     trail: [link('/', {}, 'Overview'), stored.app],
@@ -136,17 +139,19 @@ async function readFailing(request: ConsoleRequest, stored: StoredEntityType, ki
 }
 
 async function readSuspended(request: ConsoleRequest, stored: StoredEntityType) {
-  const { app, type, shards } = stored
   const page = await firstPage(entityIds(request.db, stored, 'suspended', request.optional('after')))
   const rows = page.rows.map(async (id) => {
-    const entry = await request.db.getEntry<Suspension>(
-      keys.entity({ shard: { app, type, number: shardNumber(id, shards) }, id }),
-    )
+    const entry = await request.db.getEntry<Suspension>(keys.entity(entityKeyOf(stored, id)))
     return entry === undefined
       ? []
       : [{ id, since: versionMs(entry.version as Version), cause: entry.value.reason, subject: '' }]
   })
   return { rows: (await Promise.all(rows)).flat(), last: page.last }
+}
+
+export async function readSuspendedSince({ db }: ConsoleRequest, key: EntityKey): Promise<number | undefined> {
+  const entry = await db.getEntry(keys.entity(key))
+  return entry && versionMs(entry.version as Version)
 }
 
 /** The form that drops the messages of the sender in `params` that wait for `to`, which is a type or a `type/id`. */
@@ -159,19 +164,32 @@ export function discardForm(path: string, params: Params, to: string): Html {
 /**
  * Deletes an entity, erases its history or discards its messages, as the `action` parameter says. Otherwise it loads the
  * entity again, which ends its suspension and retries its timers at once.
+ *
+ * For the first three, `shown` is the revision that the page has shown. Otherwise it is the time since which the problem
+ * on the page has lasted.
  */
 export async function repairEntity(request: ConsoleRequest): Promise<string> {
-  const { type } = await request.storedType(...ENTITY_CATEGORIES)
-  const id = request.text('id')
+  const key = entityKeyOf(await request.storedType(...ENTITY_CATEGORIES), request.text('id'))
+  const address = { type: key.shard.type, id: key.id }
   const verb = request.optional('action')
+  if (verb !== 'delete' && verb !== 'eraseHistory' && verb !== 'discard') return resumeEntity(request, key)
+  const revision = request.number('shown')
+  // A console starts without the runtime of apps.
+  const { repairsUpToOf } = await import('../../../app/runtime/host/app.js')
   return request.withApp(async (app) => {
-    if (verb === 'delete') return (await app.deleteEntity(type, id)) ? 'Entity deleted.' : 'The entity does not exist.'
-    if (verb === 'eraseHistory') return app.eraseHistory(type, id).then(() => 'History erased.')
-    if (verb === 'discard') {
-      const discarded = await app.discardWaitingMessages(type, id, { to: request.text('to') })
-      return `Messages discarded: ${count(discarded)}.`
-    }
-    await app.resumeEntity(type, id)
-    return 'Resumed. If the cause remains, the problem is shown again.'
+    const repairs = repairsUpToOf(app, address, revision)
+    if (verb === 'delete') return (await repairs.delete()) ? 'Entity deleted.' : 'The entity does not exist.'
+    if (verb === 'eraseHistory') return repairs.eraseHistory().then(() => 'History erased.')
+    return `Messages discarded: ${count(await repairs.discardMessages(request.text('to')))}.`
   })
+}
+
+async function resumeEntity(request: ConsoleRequest, key: EntityKey): Promise<string> {
+  const [suspendedSince, failures] = await Promise.all([
+    readSuspendedSince(request, key),
+    readFailures(request.db, key),
+  ])
+  request.expectShown(`the problem of ${entityName(key)}`, suspendedSince, ...failures.map(({ since }) => since))
+  await request.withApp((app) => app.resumeEntity(key.shard.type, key.id))
+  return 'Resumed. If the cause remains, the problem is shown again.'
 }

@@ -42,14 +42,17 @@ import {
   urlOf,
   value,
 } from '../layout.js'
+import { abridged } from '../long-texts.js'
 import { type ConsoleRequest, firstPage, PAGE_ROWS } from '../request.js'
-import { discardForm } from './entities.js'
+import { discardForm, readSuspendedSince } from './entities.js'
 
 const LINE_LENGTH_MAX = 300
 /** The number of effects shown per commit. A single commit can have a hundred thousand events. */
 const LINES_MAX = 50
 
 type EntityParams = { readonly app: string; readonly type: string; readonly id: string }
+/** See `repairEntity` for `shown`. A page has none of these unless its user may repair the entity. */
+type RepairParams = EntityParams & { readonly shown: number | undefined }
 type HistoryRow = { readonly revision: number; readonly commit: Commit }
 
 /** Shows an entity's problems, its state at a chosen revision, its pending work and its history. */
@@ -71,6 +74,8 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
   const state = await readState(request, key, revision === last ? tail : revision)
   const exists = entityExists(tail) || suspension !== null
   const pending = PendingWork.after(tail)
+  const repairs = request.may('repair', key.shard) ? { ...params, shown: last } : null
+  const suspendedSince = suspension === null ? undefined : await readSuspendedSince(request, key)
   const hasProblems = suspension !== null || failures.length + deadLetters > 0
   const revisionLink = (at: number, text: string) =>
     link(PATHS.entity, { ...params, revision: at < last ? at : undefined }, text)
@@ -82,9 +87,9 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
   const body = [
     !exists &&
       note('', 'This entity was deleted or never created. Its history is kept until the retention has passed.'),
-    suspensionNote(params, suspension),
-    failures.map((failure) => failureNote(params, failure)),
-    deadLettersNote(params, deadLetters),
+    suspensionNote(repairs && { ...repairs, shown: suspendedSince }, suspension),
+    failures.map((failure) => failureNote(repairs, failure)),
+    deadLettersNote(params, deadLetters, { mayRepair: repairs !== null }),
     facts({
       Revision: count(last),
       'Last commit': tail && time(tail.timeMs),
@@ -99,8 +104,7 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
       historyTable(params, history.rows),
       history.olderFrom !== undefined && html`<p>${revisionLink(history.olderFrom, 'Older history')}</p>`,
     ]),
-    exists && deleteSection(params),
-    eraseSection(params),
+    repairs && [exists && deleteSection(repairs), eraseSection(repairs)],
   ]
   return {
     title: entityName(key),
@@ -110,19 +114,22 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
       params.app,
       link(PATHS.entities, { ...params, id: undefined }, params.type),
     ],
-    tools: buttonLink(PATHS.call, params, 'Call a command', 'primary'),
+    tools: request.may('call', key.shard) && buttonLink(PATHS.call, params, 'Call a command', 'primary'),
     isStatic: state.needsHost,
     body,
   }
 }
 
-function suspensionNote(params: EntityParams, suspension: StoredEntity['suspension']): Content {
+function suspensionNote(repairs: RepairParams | null, suspension: StoredEntity['suspension']): Content {
   if (suspension === null) return null
   const what = suspension.quarantined ? 'Has quarantined inputs' : 'Suspended'
-  return note('bad', [`${what}: ${suspension.reason}`, action(urlOf(PATHS.entity, params), 'Resume entity')])
+  return note('bad', [
+    `${what}: ${suspension.reason}`,
+    repairs && action(urlOf(PATHS.entity, repairs), 'Resume entity'),
+  ])
 }
 
-function failureNote(params: EntityParams, failure: EntityFailure): Content {
+function failureNote(repairs: RepairParams | null, failure: EntityFailure): Content {
   const { kind, subject, since, stack } = failure
   if (isWarning(kind)) return note('warn', html`<div class="sentence">${describeEntityFailure(failure)}</div>`)
   const receivers = [subject, subject.split('/', 1)[0]!]
@@ -130,16 +137,25 @@ function failureNote(params: EntityParams, failure: EntityFailure): Content {
     html`<div class="sentence">${describeEntityFailure(failure)}</div>`,
     dim(['Since ', time(since)]),
     stack && html`<details><summary>Stack trace</summary><pre>${stack}</pre></details>`,
-    kind === 'outbox'
-      ? receivers.map((to) => discardForm(PATHS.entity, params, to))
-      : action(urlOf(PATHS.entity, params), 'Retry now'),
+    repairs &&
+      (kind === 'outbox'
+        ? receivers.map((to) => discardForm(PATHS.entity, repairs, to))
+        : action(urlOf(PATHS.entity, { ...repairs, shown: since }), 'Retry now')),
   ])
 }
 
-function deadLettersNote({ app, type, id }: EntityParams, deadLetters: number): Content {
+function deadLettersNote(
+  { app, type, id }: EntityParams,
+  deadLetters: number,
+  { mayRepair }: { mayRepair: boolean },
+): Content {
   const text = `${count(deadLetters)}${deadLetters === COUNTED_ROWS_MAX ? '+' : ''} of its messages ${deadLetters === 1 ? 'was' : 'were'} dead-lettered. `
   // No message has revision 0, so the list starts with this entity's first dead letter.
-  const list = link(PATHS.deadLetters, { app, type, after: `${type}/${id}#0.0` }, 'Resend or discard them')
+  const list = link(
+    PATHS.deadLetters,
+    { app, type, after: `${type}/${id}#0.0` },
+    mayRepair ? 'Resend or discard them' : 'Show them',
+  )
   return deadLetters > 0 && note('bad', [text, list])
 }
 
@@ -234,12 +250,13 @@ async function readHistory({ db }: ConsoleRequest, key: EntityKey, upTo: number)
 }
 
 function historyTable(params: EntityParams, history: readonly HistoryRow[]): Content {
-  const truncate = (line: string) => (line.length > LINE_LENGTH_MAX ? `${line.slice(0, LINE_LENGTH_MAX)}…` : line)
   const rows = history.map(({ revision, commit }) => {
     const effects: Content[] = []
     for (const line of effectsOf(commit)) {
       const isFull = effects.length === LINES_MAX
-      effects.push(isFull ? '… (truncated; use the CLI to see everything)' : html`<code>${truncate(line)}</code>`)
+      effects.push(
+        isFull ? '… (truncated; use the CLI to see everything)' : html`<code>${abridged(line, LINE_LENGTH_MAX)}</code>`,
+      )
       if (isFull) break
     }
     return [link(PATHS.entity, { ...params, revision }, revision), time(commit.timeMs), causeOf(commit), lines(effects)]
@@ -247,7 +264,7 @@ function historyTable(params: EntityParams, history: readonly HistoryRow[]): Con
   return table(['Revision', 'Time', 'Cause', 'Effects'], rows)
 }
 
-function deleteSection(params: EntityParams): Content {
+function deleteSection(params: RepairParams): Content {
   const form = action(urlOf(PATHS.entity, { ...params, action: 'delete' }), 'Delete entity', { isIrreversible: true })
   return section(
     'Delete',
@@ -255,7 +272,7 @@ function deleteSection(params: EntityParams): Content {
   )
 }
 
-function eraseSection(params: EntityParams): Content {
+function eraseSection(params: RepairParams): Content {
   const url = urlOf(PATHS.entity, { ...params, action: 'eraseHistory' })
   const form = action(url, 'Erase history', { isIrreversible: true })
   return section(

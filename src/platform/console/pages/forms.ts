@@ -1,13 +1,16 @@
 /** The forms that start a run and call a command. They keep their input, so that a mistake is easy to correct. */
 
 import { parseArguments } from '../../../app/http/request.js'
+import { RejectedError } from '../../../app/model/entity/calls/outcome.js'
 import { isReservedName } from '../../../app/model/entity/definition.js'
 import { expectPriority } from '../../../app/model/limit/priority.js'
 import type { IdReuse, StartSignal } from '../../../app/model/workflow/api/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
+import { postForm } from '../form-controls.js'
 import { type Content, type Html, html } from '../html.js'
-import { link, PATHS, type Page, urlOf, value } from '../layout.js'
+import { link, note, PATHS, type Page, urlOf, value } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
+import { readStartedAt } from './run-tree.js'
 
 interface Field {
   readonly name: string
@@ -19,7 +22,7 @@ interface Field {
 
 export async function startPage(request: ConsoleRequest): Promise<Page> {
   const { app, type } = await request.storedType('workflow')
-  const body = form(request, urlOf(PATHS.start, { app, type }), 'Start run', [
+  const body = form(request, PATHS.start, { app, type }, 'Start run', [
     { name: 'input', label: 'Input', kind: 'json', hint: 'JSON, or empty if the workflow takes none.' },
     { name: 'id', label: 'Run ID', hint: 'Optional. Submitting the same ID twice starts only one run.' },
     {
@@ -58,8 +61,18 @@ export async function startRun(request: ConsoleRequest): Promise<Content> {
     reuseId: reuseId === 'never' ? undefined : reuseId,
     withSignal: startSignalOf(request),
   }
+  // A start succeeds without doing anything if its run exists, so only the start time tells whether there is a new one.
+  const isKnowable = options.id === undefined || request.may('inspect', { app, type })
+  const readStart = async () => readStartedAt(request, await request.entityKey('workflow'))
+  const earlierStart = options.id !== undefined && isKnowable ? await readStart() : undefined
   const { id } = await request.withApp((opened) => opened.start(type, input, options))
-  return html`Started ${link(PATHS.run, { app, type, id }, `${type}/${id}`)}.`
+  const run = link(PATHS.run, { app, type, id }, `${type}/${id}`)
+  if (!isKnowable)
+    return html`${run} was started, unless it existed already. Without the permission inspect, the console cannot tell.`
+  if (earlierStart === undefined || earlierStart !== (await readStart())) return html`Started ${run}.`
+  if (options.withSignal !== undefined) return html`${run} existed already, so it only got the signal.`
+  const advice = 'use another ID, or replace the run once it has ended'
+  throw new RejectedError('ALREADY_STARTED', `${type}/${id} exists already, so nothing was started; ${advice}`)
 }
 
 function startSignalOf(request: ConsoleRequest): StartSignal | undefined {
@@ -70,7 +83,7 @@ function startSignalOf(request: ConsoleRequest): StartSignal | undefined {
 
 export async function callPage(request: ConsoleRequest): Promise<Page> {
   const { app, type } = await request.storedType('entity')
-  const body = form(request, urlOf(PATHS.call, { app, type }), 'Call command', [
+  const body = form(request, PATHS.call, { app, type }, 'Call command', [
     { name: 'id', label: 'Entity ID', kind: 'required', hint: 'The entity need not exist yet.' },
     { name: 'command', label: 'Command', kind: 'required', hint: 'Its name in the definition of the entity.' },
     { name: 'args', label: 'Arguments', kind: 'json', hint: 'A JSON array such as [50, "note"], or empty.' },
@@ -92,12 +105,19 @@ export async function callCommand(request: ConsoleRequest): Promise<Content> {
   return html`Called ${command} on ${link(PATHS.entity, { app, type, id }, `${type}/${id}`)}.${reply !== undefined && [' Reply: ', value(reply)]}`
 }
 
-function form(request: ConsoleRequest, url: string, button: string, fields: readonly Field[]): Html {
+function form(
+  request: ConsoleRequest,
+  path: string,
+  target: { app: string; type: string },
+  button: string,
+  fields: readonly Field[],
+): Html {
+  if (!request.may('call', target)) return note('warn', `This needs the permission call:${target.app}/${target.type}.`)
   const controls = fields.map((field) => {
     const control = controlOf(field, request.optional(field.name))
     return html`<label>${field.label}${control}<small class="dim">${field.hint}</small></label>`
   })
-  return html`<form class="card stacked" method="post" action="${url}">${controls}<button class="primary">${button}</button></form>`
+  return postForm(urlOf(path, target), html`${controls}<button class="primary">${button}</button>`, 'card stacked')
 }
 
 function controlOf({ name, kind, choices }: Field, entered: string | undefined): Html {

@@ -39,14 +39,18 @@ export async function indexPage(request: ConsoleRequest): Promise<Page> {
       state === 'ready'
         ? await rowList(request, stored, status)
         : section('Rows', table([], [], 'Rows are shown once the index is complete.')),
-      status.isCurrent && section('Repair', action(urlOf(PATHS.index, { app, type, name }), 'Rebuild', confirmation)),
+      status.isCurrent &&
+        request.may('repair', stored) &&
+        section('Repair', action(urlOf(PATHS.index, { app, type, name, shown: status.id }), 'Rebuild', confirmation)),
     ],
   }
 }
 
 export async function rebuildIndex(request: ConsoleRequest): Promise<string> {
-  const { type } = await request.storedType('entity')
-  await request.withApp((app) => app.index(type, request.text('name')).rebuild())
+  const stored = await request.storedType('entity')
+  const { id, name } = await findIndex(request, stored)
+  request.expectShown(`the index ${name}`, id)
+  await request.withApp((app) => app.index(stored.type, name).rebuild())
   return 'The index is being built again.'
 }
 

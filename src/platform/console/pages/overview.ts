@@ -15,6 +15,7 @@ import {
 } from '../figures.js'
 import type { Content } from '../html.js'
 import { count, note, PATHS, type Page, section, tiles, urlOf, withCode } from '../layout.js'
+import { unlessUnanswered } from '../outage.js'
 import { type AttentionItem, attentionItem, attentionList, clusterItems, drainItems } from '../problems.js'
 import type { ConsoleRequest } from '../request.js'
 import { upgradeNote } from '../upgrades.js'
@@ -58,7 +59,7 @@ export async function overviewPage(request: ConsoleRequest): Promise<Page> {
 
 async function readCluster({ db }: ConsoleRequest) {
   try {
-    const status = await db.cluster.status()
+    const status = await unlessUnanswered(db.cluster.status())
     const time = Date.now()
     // The report needs a leader of the meta range. The page must not wait for one.
     const placement = await db.cluster.placement({ timeout: PLACEMENT_TIMEOUT_MS }).catch(() => ({ nodes: [] }))

@@ -8,13 +8,14 @@ import {
 import type { PlacementOperation } from '../../../common/protocol/placement.js'
 import { html } from '../html.js'
 import { badge, count, lines, link, PATHS, type Page, table } from '../layout.js'
+import { unlessUnanswered } from '../outage.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 
 const RECENT_OPERATIONS = 15
 
 /** Shows how replicas are spread over the nodes, and what the allocator is doing. */
 export async function placementPage({ db }: ConsoleRequest): Promise<Page> {
-  const report = await db.cluster.placement()
+  const report = await unlessUnanswered(db.cluster.placement())
   const { nodes, running, completed, problems } = report
   const max = Math.max(...nodes.map(({ replicas }) => replicas))
   const rows = nodes.map(({ id, health, membership, locality, replicas, bytes, leaders, load, busyPercent }) => {
@@ -44,7 +45,8 @@ ${problems.length > 0 && html`<h2>Problems</h2>${table(['Range', 'Problem'], pro
 
 export async function rangePage(request: ConsoleRequest): Promise<Page> {
   const id = request.number('id') ?? 1
-  return { title: `Range ${id}`, body: html`<div class="card">${lines(await request.db.cluster.explain(id))}</div>` }
+  const explanation = await unlessUnanswered(request.db.cluster.explain(id))
+  return { title: `Range ${id}`, body: html`<div class="card">${lines(explanation)}</div>` }
 }
 
 export function nodeLink(id: number) {

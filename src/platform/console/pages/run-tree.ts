@@ -4,7 +4,12 @@ import { type EntityKey, keys, parseLogKey, type ShardKey, shardNumber } from '.
 import type { RunDescription } from '../../../app/model/workflow/api/types.js'
 import { CHILD_ID_PREFIX } from '../../../app/model/workflow/graphs/graph.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from '../../../app/runtime/storage/inspect/lists.js'
-import { readDescription, readDescriptionOfOpenSteps, readHistory } from '../../../app/runtime/storage/inspect/runs.js'
+import {
+  readDescription,
+  readDescriptionOfOpenSteps,
+  readHistory,
+  readRun,
+} from '../../../app/runtime/storage/inspect/runs.js'
 import { type Content, html } from '../html.js'
 import { badge, dim, duration, link, PATHS, table, time } from '../layout.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
@@ -96,6 +101,16 @@ export async function findRunsById(
   }
   // An exact match must not be crowded out by longer ids. Those that do not exist are dropped when they are loaded.
   return [...exact, ...found.sort((a, b) => (a.id < b.id ? -1 : 1)).slice(0, PAGE_ROWS)]
+}
+
+/** Returns undefined if there is no such run. */
+export async function readStartedAt({ db }: ConsoleRequest, key: EntityKey): Promise<number | undefined> {
+  try {
+    return (await readRun(db, key)).startedAt
+  } catch (error) {
+    if (error instanceof RejectedError) return undefined
+    throw error
+  }
 }
 
 async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], withChildren: boolean) {

@@ -9,8 +9,9 @@ import type {
   TaskFailure,
 } from '../../../app/model/workflow/api/types.js'
 import { toMermaid } from '../../../app/model/workflow/graphs/diagram.js'
-import { isFinished } from '../../../app/model/workflow/state/run.js'
+import { isFinished, type RunState } from '../../../app/model/workflow/state/run.js'
 import { describeRun } from '../../../app/model/workflow/views/run-views.js'
+import type { RunHandle } from '../../../app/runtime/caller/run.js'
 import {
   type LimitHolder,
   NO_HOLDER_ADVICE,
@@ -18,13 +19,13 @@ import {
 } from '../../../app/runtime/storage/inspect/limit-holders.js'
 import { readEntityTypes, readHosts } from '../../../app/runtime/storage/inspect/lists.js'
 import { readRecentOutput } from '../../../app/runtime/storage/inspect/output.js'
-import { readDescription, readHistory, readWithRun } from '../../../app/runtime/storage/inspect/runs.js'
+import { readDescription, readHistory, readRun, readWithRun } from '../../../app/runtime/storage/inspect/runs.js'
 import { readStepPage, type StepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
 import { valueToJson } from '../../../client/data/value-json.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { heldLimitsText, missingHostWarning } from '../commit-text.js'
 import { toSvg } from '../drawing.js'
-import { action } from '../form-controls.js'
+import { action, postForm } from '../form-controls.js'
 import { type Content, type Html, html, raw } from '../html.js'
 import {
   buttonLink,
@@ -43,7 +44,7 @@ import {
   value,
   withoutChildIds,
 } from '../layout.js'
-import type { ConsoleRequest } from '../request.js'
+import { type ConsoleRequest, changedSinceShown } from '../request.js'
 import { latestFirst } from '../step-times.js'
 import { runDurationMs, timeline } from '../timeline.js'
 import { readDeployment, startsOnDemand } from './apps.js'
@@ -69,6 +70,9 @@ const PROBLEMS_SHOWN = 5
 
 type Repair = (run: Run, name: string, data: unknown, request: ConsoleRequest) => Promise<Content>
 
+/** These mean the same in any round of a run. The others name a step, or depend on whether the run has ended. */
+const ACTIONS_OF_ANY_PHASE = ['signal', 'update', 'cancel', 'terminate']
+
 const repairs: Readonly<Record<string, Repair>> = {
   signal: (run, name, data, request) =>
     run
@@ -87,7 +91,7 @@ const repairs: Readonly<Record<string, Repair>> = {
       .restart(name || undefined, { value, force: request.optional('force') !== undefined })
       .then(() => `Restarted from ${name || 'the beginning'}.`),
   async startOver(run, _name, _data, request) {
-    // The page of an ended run does not refresh itself, so it may be showing an earlier run.
+    // A restart of an open or completed run is another action.
     const { status } = await run.describe()
     if (!isFinished(status) || status === 'completed')
       throw new RejectedError('INVALID_STATE', `${run.id} has already been started again`)
@@ -103,6 +107,10 @@ const repairs: Readonly<Record<string, Repair>> = {
 interface ShownRun {
   readonly key: EntityKey
   readonly params: Params
+  /** The parameters of a form, which also name this run among those that have had its id. */
+  readonly target: Params
+  readonly mayCall: boolean
+  readonly mayRepair: boolean
   /** The parameters that select the steps and their order. */
   readonly stepParams: { readonly steps: number | undefined; readonly order: 'newest' | undefined }
   readonly description: RunDescription
@@ -147,6 +155,9 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const shown: ShownRun = {
     key,
     params: { app, type, id: key.id },
+    target: { app, type, id: key.id, startedAt: run.startedAt, shown: phaseOf(run) },
+    mayCall: request.may('call', key.shard),
+    mayRepair: request.may('repair', key.shard),
     stepParams: { steps: request.number('steps'), order: request.oneOf('order', ['newest']) },
     description,
     history,
@@ -162,11 +173,11 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
 
 /** Draws no graph, because that of a function is one long chain, which says no more than the list of its steps. */
 function functionRunPage(shown: ShownRun, stepPage: StepPage): Page {
-  const { params, stepParams, description, history } = shown
+  const { params, target, stepParams, description, history } = shown
   const { steps } = stepPage
   const isNewestFirst = stepParams.order === 'newest'
   const buttons = stepButtonsOf(shown)
-  if (!isFinished(description.status) && !description.endingAs) buttons.push(anySignalForm(params))
+  if (shown.mayCall && !isFinished(description.status) && !description.endingAs) buttons.push(anySignalForm(target))
   const isExcerpt = stepPage.from > 0 || stepPage.to < stepPage.total || description.round! > 0
   const sections = [
     publishedSection(description),
@@ -183,7 +194,7 @@ function functionRunPage(shown: ShownRun, stepPage: StepPage): Page {
     sections,
     historyRows: FUNCTION_HISTORY_ROWS,
     note: waitsNote(description),
-    tool: restartMenu(description, params, stepPage),
+    tool: restartMenu(description, target, stepPage),
   })
 }
 
@@ -216,7 +227,7 @@ function stepsSection(shown: ShownRun, steps: readonly StepDescription[], pager:
 }
 
 function pageOf(shown: ShownRun, parts: RunPageParts): Page {
-  const { key, params, description, history, historyEnd } = shown
+  const { key, params, target, description, history, historyEnd } = shown
   const { app, type } = key.shard
   const isOpen = !isFinished(description.status)
   const historyStart = Math.max(0, historyEnd - parts.historyRows)
@@ -226,8 +237,10 @@ function pageOf(shown: ShownRun, parts: RunPageParts): Page {
     trail: [link(PATHS.allRuns, { app }, app), link(PATHS.runs, { app, type }, type)],
     tools: [
       shown.isDeployed && buttonLink(PATHS.logs, { app, run: entityName(key) }, 'Show logs'),
-      parts.tool,
-      isOpen ? stopMenus(description, params) : [startOverMenu(description, params), deleteMenu(params)],
+      shown.mayRepair && [
+        parts.tool,
+        isOpen ? stopMenus(description, target) : [startOverMenu(description, target), deleteMenu(target)],
+      ],
     ],
     isStatic: !isOpen,
     body: [
@@ -301,8 +314,11 @@ function factsOf({ key, params, description, parent }: ShownRun): Content {
   })
 }
 
-function stepButtonsOf({ description, params }: ShownRun): Html[] {
-  return description.steps.flatMap((step) => [...buttonsOf(description, step, params)])
+function stepButtonsOf({ description, target, mayCall, mayRepair }: ShownRun): Html[] {
+  return description.steps.flatMap((step) => [
+    ...(mayCall ? signalFormsOf(description, step, target) : []),
+    ...(mayRepair ? repairFormsOf(description, step, target) : []),
+  ])
 }
 
 function actionsSection(buttons: readonly Html[]): Content {
@@ -361,11 +377,11 @@ async function parentLink(
 
 function startOverMenu({ status, parent }: RunDescription, params: Params): Content {
   if (status === 'completed' || parent !== undefined) return null
+  const controls = html`<label><input type="checkbox" name="force"> Also repeat work that was not undone</label>
+<label><input type="checkbox" required> This can't be undone</label><button class="bad">Restart run</button>`
   return html`<details class="menu" name="ended" id="start-over"><summary class="button">Restart…</summary>
 <div class="card">Starts a new run with the same ID and input. It replaces this run, with its history and output.
-<form method="post" action="${urlOf(PATHS.run, { ...params, action: 'startOver' })}">
-<label><input type="checkbox" name="force"> Also repeat work that was not undone</label>
-<label><input type="checkbox" required> This can't be undone</label><button class="bad">Restart run</button></form></div></details>`
+${postForm(urlOf(PATHS.run, { ...params, action: 'startOver' }), controls)}</div></details>`
 }
 
 function deleteMenu(params: Params): Content {
@@ -387,8 +403,17 @@ function stopMenus({ endingAs }: RunDescription, params: Params): Content {
   ]
 }
 
-function* buttonsOf(description: RunDescription, step: StepDescription, params: Params): Generator<Html> {
+function signalFormsOf(description: RunDescription, step: StepDescription, params: Params): Html[] {
   const { name, type, status } = step
+  const isListening = (type === 'signal' || type === 'handler') && status === 'pending' && !step.isScheduled
+  if (!isListening || isFinished(description.status)) return []
+  if (description.round !== undefined) return [listenerForm(params, description, step)]
+  const url = urlOf(PATHS.run, { ...params, action: 'signal', name })
+  return [action(url, `Send signal ${name}`, { data: `Data of ${name}`, initial: step.value })]
+}
+
+function* repairFormsOf(description: RunDescription, step: StepDescription, params: Params): Generator<Html> {
+  const { name, type } = step
   const button = (actionName: string, label: string, data?: string) =>
     action(
       urlOf(PATHS.run, { ...params, action: actionName, name }),
@@ -411,8 +436,6 @@ function* buttonsOf(description: RunDescription, step: StepDescription, params: 
     return
   }
   const isOfFunction = description.round !== undefined
-  if ((type === 'signal' || type === 'handler') && status === 'pending' && !step.isScheduled)
-    yield isOfFunction ? listenerForm(params, description, step) : button('signal', `Send signal ${name}`, 'Data')
   if (step.retryWarning !== undefined) {
     const url = urlOf(PATHS.run, { ...params, action: 'forceRetry', name })
     yield action(url, `Retry ${name}`, { isIrreversible: true, warning: `I accept that ${step.retryWarning}` })
@@ -436,11 +459,25 @@ export async function graphFile(request: ConsoleRequest): Promise<{ type: string
 
 /** Performs the action of a button on the run page. */
 export async function repairRun(request: ConsoleRequest): Promise<Content> {
-  const { shard, id } = await request.entityKey('workflow')
+  const key = await request.entityKey('workflow')
   const actionName = request.text('action')
   if (!Object.hasOwn(repairs, actionName)) throw invalidArgument('action', actionName, Object.keys(repairs).join(', '))
   const data = request.json('data')
-  return request.withApp((app) =>
-    repairs[actionName]!(app.getRun(shard.type, id), request.optional('name') ?? '', data, request),
-  )
+  const startedAt = request.number('startedAt')
+  if (startedAt !== undefined) {
+    const current = await readRun(request.db, key)
+    if (current.startedAt !== startedAt) throw changedSinceShown(`the run with the ID ${key.id}`)
+    if (!ACTIONS_OF_ANY_PHASE.includes(actionName)) request.expectShown(entityName(key), phaseOf(current))
+  }
+  return request.withApp((app) => {
+    const handle = app.getRun(key.shard.type, key.id) as RunHandle
+    // The owner checks again, because another run can take the id after the read above.
+    const run = startedAt === undefined ? handle : handle.expecting({ startedAt })
+    return repairs[actionName]!(run, request.optional('name') ?? '', data, request)
+  })
+}
+
+/** A run keeps its start time when it continues as new, ends, or is restarted from a step. This tells those apart. */
+function phaseOf({ function: state, status, updatedAt }: RunState): string {
+  return `${state?.round ?? 0}-${isFinished(status) ? updatedAt : 'open'}`
 }

@@ -27,11 +27,14 @@ import {
   withCode,
 } from '../layout.js'
 import { problemBadges, problemsOfType } from '../problems.js'
-import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
+import { type ConsoleRequest, entityKeyOf, PAGE_ROWS } from '../request.js'
 import { readDeployment, startsOnDemand } from './apps.js'
-import { findRunsById, runTree } from './run-tree.js'
+import { findRunsById, readStartedAt, runTree } from './run-tree.js'
 
 type ListedRun = RunSummary & StoredEntityType
+
+/** Each has to be loaded. */
+const MOVED_RUNS_MAX = 500
 
 /** Lists the runs of all workflows that the user may inspect, optionally of one app. */
 export async function allRunsPage(request: ConsoleRequest): Promise<Page> {
@@ -69,6 +72,10 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
   const missing = startsOnDemand(deployment)
     ? []
     : Object.keys(counts.requiredTasks).filter((task) => workersOf(task) === 0)
+  const offersRetry = filter.status === 'stuck' && request.may('repair', stored)
+  const [lastStuck] = offersRetry
+    ? await Array.fromAsync(searchRuns(request.db, stored, ['stuck'], { ...selectionOf(request), limit: 1 }))
+    : []
   const which =
     (filter.labels ?? filter.diverged ?? filter.since ?? filter.until) === undefined
       ? `all stuck runs (${count(counts.stuck)})`
@@ -76,7 +83,7 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
   return {
     title: `Runs of ${type}`,
     trail: [link('/workflows', {}, 'Workflows'), app],
-    tools: buttonLink(PATHS.start, { app, type }, 'Start a run', 'primary'),
+    tools: request.may('call', stored) && buttonLink(PATHS.start, { app, type }, 'Start a run', 'primary'),
     isStatic: request.optional('find') !== undefined,
     body: [
       missing.length > 0 &&
@@ -87,9 +94,11 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
       waiting.map((runs) => note('bad', withCode(describeWaitingRuns(runs)))),
       codeNotes(counts, { app, type }),
       statusTiles(request, [counts], PATHS.runs, { app, type }),
-      filter.status === 'stuck' &&
-        counts.stuck > 0 &&
-        action(urlOf(PATHS.runs, { app, type, ...filter }), `Retry the failed tasks of ${which}`),
+      lastStuck &&
+        action(
+          urlOf(PATHS.runs, { app, type, ...filter, shown: lastStuck.updatedAt }),
+          `Retry the failed tasks of ${which}`,
+        ),
       list,
       section('Tasks required by open runs', table(['Task', 'Runs', 'Workers'], taskRows)),
       oldCodeSection(counts),
@@ -150,6 +159,8 @@ async function runList(
     return [idForm, hint, await runTree(request, found, { withChildren: true })]
   }
   const { runs, last } = await findRuns(request, workflows)
+  const moved = await findMovedRuns(request, workflows)
+  const seenMs = moved.seenMs ?? runs[0]?.updatedAt
   const options = RUN_STATUSES.map((each) => html`<option${each === filter.status && ' selected'}>${each}</option>`)
   const fields = [
     html`<label>Status <select name="status"><option value="">any</option>${options}</select></label>`,
@@ -159,8 +170,14 @@ async function runList(
   ]
   return [
     html`<div class="filters">${idForm}${search(path, params, fields, 'Search')}</div>`,
-    await runTree(request, runs),
-    last && html`<p>${link(path, { ...params, ...filter, after: last.id, afterMs: last.updatedAt }, 'Older runs')}</p>`,
+    moved.isPartial &&
+      note('warn', [
+        `More than ${MOVED_RUNS_MAX} runs have changed since the previous page, and moved to the start of the list. `,
+        link(path, { ...params, ...filter }, 'Show the newest runs'),
+      ]),
+    await runTree(request, [...moved.runs, ...runs]),
+    last &&
+      html`<p>${link(path, { ...params, ...filter, after: last.id, afterMs: last.updatedAt, seenMs }, 'Older runs')}</p>`,
   ]
 }
 
@@ -182,6 +199,28 @@ async function findRuns(request: ConsoleRequest, workflows: readonly StoredEntit
   return { runs, last: runs.length < found.length ? last : undefined }
 }
 
+/**
+ * A run whose status changes moves to the start of the list, which the reader has passed. So a later page also has the
+ * runs that have changed after `seenMs`, and are old enough to have been on it or on a page after it.
+ */
+async function findMovedRuns(request: ConsoleRequest, workflows: readonly StoredEntityType[]) {
+  const [afterMs, seenMs] = [request.number('afterMs'), request.number('seenMs')]
+  if (afterMs === undefined || seenMs === undefined) return { runs: [], seenMs: undefined, isPartial: false }
+  const { status } = filterOf(request)
+  const changed: ListedRun[] = []
+  for (const workflow of workflows) {
+    const options = { ...selectionOf(request), since: seenMs + 1, limit: MOVED_RUNS_MAX + 1 - changed.length }
+    for await (const run of searchRuns(request.db, workflow, status ? [status] : RUN_STATUSES, options))
+      changed.push({ ...workflow, ...run })
+  }
+  const startTimes = await Promise.all(changed.map((run) => readStartedAt(request, entityKeyOf(run, run.id))))
+  return {
+    runs: changed.filter((_, at) => (startTimes[at] ?? Number.POSITIVE_INFINITY) <= afterMs),
+    seenMs: Math.max(seenMs, ...changed.map(({ updatedAt }) => updatedAt)),
+    isPartial: changed.length > MOVED_RUNS_MAX,
+  }
+}
+
 /** Lists the workflows of all apps, with their run counts by status, and their other problems. */
 export async function workflowsPage(request: ConsoleRequest): Promise<Page> {
   const workflows = await request.inspectableTypes('workflow')
@@ -196,7 +235,8 @@ export async function workflowsPage(request: ConsoleRequest): Promise<Page> {
       link(PATHS.runs, { app, type }, type),
       problemBadges(problemsOfType(problems, stored)),
       ...RUN_STATUSES.map(cell),
-      html`<span class="nowrap">${link(PATHS.start, { app, type }, 'Start a run')}</span>`,
+      request.may('call', stored) &&
+        html`<span class="nowrap">${link(PATHS.start, { app, type }, 'Start a run')}</span>`,
     ]
   })
   const statuses = RUN_STATUSES.map((status) => status[0]!.toUpperCase() + status.slice(1))
@@ -206,8 +246,12 @@ export async function workflowsPage(request: ConsoleRequest): Promise<Page> {
 
 export async function retryRuns(request: ConsoleRequest): Promise<string> {
   const { type } = await request.storedType('workflow')
+  const selection = selectionOf(request)
+  // The runs that have got stuck since the page was shown are left alone.
+  const shown = request.number('shown')
+  const until = shown === undefined ? selection.until : shown + 1
   const retried = await request.withApp((app) =>
-    app.listRuns({ workflow: type, status: 'stuck', ...selectionOf(request) }).retry(),
+    app.listRuns({ workflow: type, status: 'stuck', ...selection, until }).retry(),
   )
   return `Runs retried: ${count(retried)}.`
 }
