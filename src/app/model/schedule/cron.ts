@@ -8,7 +8,9 @@ type Timing = Pick<Schedule, 'cron' | 'timeZone'>
 /** Returns a function that finds the first occurrence after a time, or null if there is none. */
 export function nextTimeOf({ cron, timeZone }: Timing): (afterMs: number) => number | null {
   // A fixed offset avoids `Intl`, which is many times slower.
-  const pattern = new Cron(cron, timeZone === 'UTC' ? { utcOffset: 0 } : { timezone: timeZone })
+  const zone = timeZone === 'UTC' ? { utcOffset: 0 } : { timezone: timeZone }
+  // By default, a list such as `30 2,14 * * *` would count as an interval, which daylight saving time skips and repeats.
+  const pattern = new Cron(cron, { ...zone, fixedTimeRule: 'no-wildcard' })
   return (afterMs) => pattern.nextRun(new Date(afterMs))?.getTime() ?? null
 }
 
@@ -21,6 +23,25 @@ export function expectTiming({ cron, timeZone }: Timing): void {
   }
   const problem = problemOf(cron)
   if (problem !== null) throw invalidArgument('cron', cron, `a pattern such as '30 2 * * *' (${problem})`)
+}
+
+/**
+ * Describes each pattern of six fields that has a `?`. Quartz and EventBridge both require one, but the first puts the
+ * second in front, and the other the year at the end. `schedule` cannot refuse these, because a release that has one
+ * must go on loading.
+ */
+export function ambiguousPatternsIn(schedules: readonly Schedule[]): string[] {
+  return schedules.flatMap(({ name, cron }) => {
+    const fields = cron.trim().replaceAll('?', '*').split(/\s+/)
+    if (fields.length !== 6 || !cron.includes('?')) return []
+    const [first, second, third] = fields
+    return [
+      `the pattern '${cron}' of the schedule ${name} has two readings. ` +
+        `For second ${first}, minute ${second} and hour ${third}, as in Quartz, write '${fields.join(' ')}'. ` +
+        `For minute ${first} and hour ${second}, as in EventBridge, write '${fields.slice(0, 5).join(' ')}'. ` +
+        'Give weekdays by name, because both of those count Sunday as 1',
+    ]
+  })
 }
 
 function problemOf(cron: string): string | null {

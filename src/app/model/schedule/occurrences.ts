@@ -45,8 +45,17 @@ export function planFromNow(ctx: SchedulerContext, name: string): void {
   plan(ctx, name, nextTimeOf(requireSchedule(ctx.state, name))(ctx.nowMs))
 }
 
+/** Counts the queued and overdue occurrences as skipped, and of a long outage only the first batch. */
+export function skipWaiting(ctx: SchedulerContext, name: string, reason: string): void {
+  const schedule = requireSchedule(ctx.state, name)
+  const nextAfter = nextTimeOf(schedule)
+  let overdue = 0
+  for (let at = schedule.nextAt; at !== null && at <= ctx.nowMs && overdue < BATCH.size; at = nextAfter(at)) overdue++
+  skip(ctx, name, schedule.queued.length + overdue, reason)
+}
+
 /** Records that `count` occurrences were skipped. It does nothing if `count` is zero or negative. */
-export function skip(ctx: SchedulerContext, name: string, count: number, reason: string): void {
+function skip(ctx: SchedulerContext, name: string, count: number, reason: string): void {
   if (count > 0) ctx.emit('skipped', { name, count, reason, timestamp: ctx.nowMs })
 }
 
@@ -56,7 +65,10 @@ export function overlapProblem({ state }: SchedulerContext, name: string): strin
   const [oldest] = running
   if (oldest === undefined) return null
   if (overlap !== 'allow') return `the run ${oldest.workflow}/${oldest.id} is still open`
-  const total = [...state.schedules.values()].reduce((sum, each) => sum + each.running.length, 0)
+  const total = [...state.schedules.values(), ...(state.removed?.values() ?? [])].reduce(
+    (sum, each) => sum + each.running.length,
+    0,
+  )
   return running.length < RUNNING_MAX.schedule && total < RUNNING_MAX.app ? null : 'too many scheduled runs are open'
 }
 
@@ -101,7 +113,7 @@ export function startRun(
  * Queues or skips the due occurrences. The latest is *current* unless it counts as missed, and only it is subject to
  * `overlap` here.
  */
-function enqueue(ctx: SchedulerContext, name: string, due: readonly number[]): void {
+export function enqueue(ctx: SchedulerContext, name: string, due: readonly number[]): void {
   const { catchUp, overlap, queued } = requireSchedule(ctx.state, name)
   const latest = due.at(-1)!
   const hasCurrent = catchUp === 'latest' || ctx.nowMs - latest <= LATE_AFTER_MS

@@ -11,14 +11,16 @@
  * schedule has no code, so a host of any release can own the scheduler.
  */
 
+import { FORMAT_OF_0_9 } from '../../../common/base/library.js'
+import type { HostedType } from '../entity/app-format.js'
 import { messageOf, type Outcome, RejectedError, unwrapOutcome } from '../entity/calls/outcome.js'
 import { type CommandHandlers, command, defineCommands, toEntityCommands } from '../entity/calls/typed-commands.js'
 import { HandlerContext } from '../entity/context.js'
-import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
+import { builtInEntity, type EntityDefinition, type Handler } from '../entity/definition.js'
 import type { PendingMessage } from '../entity/rows.js'
 import type { RunStatus } from '../workflow/api/types.js'
 import { parentCommands } from '../workflow/state/child-protocol.js'
-import { onDue, overlapProblem, planFromNow, skip, startQueued, startRun } from './occurrences.js'
+import { enqueue, onDue, overlapProblem, planFromNow, skipWaiting, startQueued, startRun } from './occurrences.js'
 import {
   ERROR_LENGTH_MAX,
   expectScheduleCount,
@@ -31,6 +33,7 @@ import {
 import type { Schedule, ScheduledRun } from './types.js'
 
 export const SCHEDULER = { category: 'scheduler', type: 'holdfast.scheduler', id: 'main' } as const
+const REGISTRATION_POLL_MS = 100
 
 /** What an operator can do to the schedule `name`. */
 const operatorCommands = defineCommands({
@@ -66,23 +69,17 @@ export function acceptsGeneration(state: { readonly generation: number }, genera
 const handlers: CommandHandlers<typeof schedulerCommands, SchedulerContext> = {
   register(ctx, { generation, definitions }) {
     if (!acceptsGeneration(ctx.state, generation)) return
-    // A self-managed host deletes nothing, because it may run only a part of the app.
-    if (generation > 0) {
-      ctx.emit('deployed', generation)
-      for (const name of ctx.state.schedules.keys())
-        if (!definitions.some((each) => each.name === name)) handlers.delete(ctx, { name })
-    }
-    for (const definition of definitions) {
-      const { name, cron, timeZone } = definition
-      const old = ctx.state.schedules.get(name)
-      ctx.emit('defined', definition)
-      if (!old?.isPaused && (old?.cron !== cron || old.timeZone !== timeZone)) planFromNow(ctx, name)
-    }
+    if (generation > 0) ctx.emit('deployed', generation)
+    // The definitions come first, so that no schedule that returns is forgotten to make room for those that go.
+    for (const definition of definitions) define(ctx, definition)
+    // A self-managed host removes nothing, because it may run only a part of the app.
+    for (const { name, isPaused } of [...ctx.state.schedules.values()])
+      if (generation > 0 && !definitions.some((each) => each.name === name)) remove(ctx, { name, isPaused })
     expectScheduleCount(ctx.state.schedules.size)
   },
 
   pause(ctx, { name }) {
-    skip(ctx, name, requireSchedule(ctx.state, name).queued.length, 'it was paused')
+    skipWaiting(ctx, name, 'it was paused')
     ctx.emit('paused', { name })
     ctx.cancelTimer(`due:${name}`)
   },
@@ -97,10 +94,7 @@ const handlers: CommandHandlers<typeof schedulerCommands, SchedulerContext> = {
     return startRun(ctx, { schedule: name, scheduledAt: ctx.nowMs }, { isTriggered: true })
   },
 
-  delete(ctx, { name }) {
-    ctx.emit('deleted', requireSchedule(ctx.state, name).name)
-    ctx.cancelTimer(`due:${name}`)
-  },
+  delete: (ctx, { name }) => remove(ctx, { name, isPaused: false }),
 
   /** A stuck run counts as running, and is repaired like any other run. */
   childStuck() {},
@@ -136,6 +130,53 @@ export const scheduler: EntityDefinition = {
   },
 }
 
+export interface HostedScheduler extends EntityDefinition {
+  /** Tells the scheduler that its host has registered its schedules. */
+  readonly onRegistered: () => void
+}
+
+/**
+ * Returns the scheduler for one host, which may own it before it has registered its schedules. Until it has, occurrences
+ * wait, or those that became due in an outage would run with the options that this host is about to replace.
+ */
+export function hostedScheduler(): HostedScheduler {
+  let hasRegistered = false
+  const due = (ctx: SchedulerContext, name: string) => {
+    if (hasRegistered) onDue(ctx, name)
+    else ctx.setTimer(`due:${name}`, new Date(ctx.nowMs + REGISTRATION_POLL_MS))
+  }
+  const onRegistered = () => {
+    hasRegistered = true
+  }
+  return { ...scheduler, timers: new Map([['due', due as Handler]]), onRegistered }
+}
+
+/** Adds or replaces a definition, and applies its options to the occurrences that are waiting. */
+function define(ctx: SchedulerContext, definition: Schedule): void {
+  const { name, cron, timeZone, overlap, catchUp } = definition
+  const old = ctx.state.schedules.get(name)
+  if (old?.cron !== cron || old.timeZone !== timeZone) {
+    if (old !== undefined) skipWaiting(ctx, name, 'its pattern or time zone was changed')
+    ctx.emit('defined', { ...definition, queued: [] })
+    if (!requireSchedule(ctx.state, name).isPaused) planFromNow(ctx, name)
+  } else if (old.queued.length > 0 && (old.overlap !== overlap || old.catchUp !== catchUp)) {
+    const queued = [...old.queued]
+    ctx.emit('defined', { ...definition, queued: [] })
+    enqueue(ctx, name, queued)
+    startQueued(ctx, name)
+  } else ctx.emit('defined', definition)
+}
+
+/** Removes a schedule. If it returns, it has the given `isPaused`, and its open runs still count for `overlap`. */
+function remove(ctx: SchedulerContext, { name, isPaused }: { name: string; isPaused: boolean }): void {
+  const running = [...requireSchedule(ctx.state, name).running]
+  ctx.emit('deleted', name)
+  ctx.cancelTimer(`due:${name}`)
+  // Hosts of 0.8.0 cannot replay the event.
+  const format = (HandlerContext.senderOf(ctx).definition as HostedType).appFormat?.() ?? 0
+  if (format >= FORMAT_OF_0_9 && (isPaused || running.length > 0)) ctx.emit('remembered', { name, isPaused, running })
+}
+
 /**
  * Handles the reply to the start of a run. Repeats the start if its outcome is unknown, and counts a rejected one as a
  * failed run.
@@ -157,13 +198,18 @@ function onSettled(ctx: SchedulerContext, { type, to, name, args }: PendingMessa
 function endRun(ctx: SchedulerContext, runName: string, status: RunStatus, error?: string): void {
   const open = findOpenRun(ctx, runName)
   if (open === null) return
+  const removed = ctx.state.removed?.get(open.name)
+  if (removed !== undefined) {
+    const running = removed.running.filter(({ id }) => id !== open.run.id)
+    return ctx.emit('remembered', { name: open.name, isPaused: removed.isPaused, running })
+  }
   const run = { ...open.run, status, ...(error && { error: error.slice(0, ERROR_LENGTH_MAX).toWellFormed() }) }
   ctx.emit('ended', { name: open.name, run })
   startQueued(ctx, open.name)
 }
 
 function findOpenRun({ state }: SchedulerContext, runName: string): { name: string; run: ScheduledRun } | null {
-  for (const { name, running } of state.schedules.values()) {
+  for (const [name, { running }] of [...state.schedules, ...(state.removed ?? [])]) {
     const run = running.find(({ workflow, id }) => `${workflow}/${id}` === runName)
     if (run !== undefined) return { name, run }
   }

@@ -10,6 +10,11 @@ export const INPUT_BYTES_MAX = 2_048
 export const QUEUED_MAX = 100
 export const RUNNING_MAX = { schedule: 100, app: 1_000 }
 export const ERROR_LENGTH_MAX = 300
+/** Beyond this many, the schedule that was removed first is forgotten. */
+const REMOVED_MAX = 3 * SCHEDULES_MAX
+
+/** What a schedule gets back if it is defined again after its removal, as by a deploy that follows a rollback. */
+type RemovedSchedule = Pick<ScheduleStatus, 'isPaused' | 'running'>
 
 export interface SchedulerState {
   /**
@@ -18,6 +23,8 @@ export interface SchedulerState {
    */
   generation: number
   readonly schedules: Map<string, ScheduleStatus>
+  /** The removed schedules that were paused or still have open runs, oldest first. */
+  removed?: Map<string, RemovedSchedule>
 }
 
 export type SchedulerContext = EntityContext<SchedulerState, typeof reducers>
@@ -47,17 +54,26 @@ export const reducers = {
   },
   /**
    * Adds or replaces a definition, and keeps the schedule's progress. The optional fields of the old definition are
-   * removed, because the new one may lack them.
+   * removed, because the new one may lack them. `queued` replaces the queue.
    */
-  defined({ schedules }: SchedulerState, definition: Schedule) {
+  defined({ schedules, removed }: SchedulerState, definition: Schedule & { readonly queued?: readonly number[] }) {
     const {
       input: _input,
       version: _version,
       priority: _priority,
       labels: _labels,
       ...kept
-    } = { ...INITIAL, ...schedules.get(definition.name) }
+    } = { ...INITIAL, ...removed?.get(definition.name), ...schedules.get(definition.name) }
     schedules.set(definition.name, { ...kept, ...definition })
+    removed?.delete(definition.name)
+  },
+  /** Stores what is left of a removed schedule. */
+  remembered(state: SchedulerState, { name, isPaused, running }: RemovedSchedule & { readonly name: string }) {
+    state.removed ??= new Map()
+    const { removed } = state
+    if (isPaused || running.length > 0) removed.set(name, { isPaused, running })
+    else removed.delete(name)
+    if (removed.size > REMOVED_MAX) removed.delete(removed.keys().next().value!)
   },
   deleted: ({ schedules }: SchedulerState, name: string) => void schedules.delete(name),
   paused: updating(() => ({ isPaused: true, nextAt: null, queued: [] })),

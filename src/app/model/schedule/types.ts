@@ -4,11 +4,14 @@ import type { Labels, RunStatus } from '../workflow/api/types.js'
 
 /** The options of {@link schedule}. */
 export interface ScheduleOptions {
-  /** A cron pattern such as `'30 2 * * MON-FRI'` or `'@daily'`. With six fields, the first is the second. */
+  /**
+   * A cron pattern such as `'30 2 * * MON-FRI'` or `'@daily'`. With six fields, the first is the second, and a deploy or
+   * host refuses `?`.
+   */
   readonly cron: string
   /**
    * The IANA time zone of the pattern. A fixed time that daylight saving time skips occurs right after the gap, and one
-   * that it repeats occurs once.
+   * that it repeats occurs once. Times are fixed unless the second, minute or hour has a `*` or a step.
    * @defaultValue `'UTC'`
    */
   readonly timeZone?: string
@@ -96,7 +99,10 @@ export interface ScheduleStatus extends Schedule {
 export interface ScheduleHandle {
   /** Reads the schedule from the store, without waking the app. */
   status(): Promise<ScheduleStatus>
-  /** Stops the schedule, also across deploys. Queued occurrences are skipped, and open runs continue. */
+  /**
+   * Stops the schedule, also across deploys and rollbacks, even those that remove it for a while. Overdue and queued
+   * occurrences are skipped, and open runs continue.
+   */
   pause(): Promise<void>
   /** Continues with the next occurrence from now. */
   resume(): Promise<void>

@@ -1,7 +1,12 @@
 /** The caller's side of schedules. */
 import type { Command } from '../../model/entity/calls/typed-commands.js'
 import { expectName } from '../../model/entity/definition.js'
-import { acceptsGeneration, SCHEDULER, schedulerCommands } from '../../model/schedule/scheduler.js'
+import {
+  acceptsGeneration,
+  type HostedScheduler,
+  SCHEDULER,
+  schedulerCommands,
+} from '../../model/schedule/scheduler.js'
 import { requireSchedule } from '../../model/schedule/state.js'
 import type { Schedule, ScheduleHandle } from '../../model/schedule/types.js'
 import type { AppPorts } from '../base/ports.js'
@@ -50,13 +55,15 @@ export async function registerSchedules(
       `the schedule ${name} still starts ${workflow}, but this host lacks it; ${adviceOnLeftover(app, name)}`,
     )
   }
-  if (generation === 0 && schedules.length === 0) return
-  if (acceptsGeneration(stored, generation)) {
+  const definesSchedules = generation > 0 || schedules.length > 0
+  if (definesSchedules && acceptsGeneration(stored, generation)) {
     const call = schedulerCommands.register({ generation, definitions: schedules })
     await callBuiltIn({ ...context, timeoutMs: REGISTER_TIMEOUT_MS }, SCHEDULER, call)
-  } else if (generation === 0)
+  } else if (definesSchedules && generation === 0)
     logger.log(
       'warn',
       `this host's schedules are ignored, because ${app} is deployed; change them with holdfast deploy`,
     )
+  const scheduler = hostedTypes.get(SCHEDULER.type) as HostedScheduler
+  scheduler.onRegistered()
 }

@@ -27,7 +27,7 @@ import {
   namesOf,
 } from '../../model/entity/state/fields.js'
 import { cloneValue, expectSynchronous } from '../../model/entity/values/values.js'
-import { scheduler } from '../../model/schedule/scheduler.js'
+import { hostedScheduler, scheduler } from '../../model/schedule/scheduler.js'
 import type { AppPorts } from '../base/ports.js'
 import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
@@ -224,7 +224,7 @@ export async function withScheduler(
     throw new HoldfastError('INVALID_ARGUMENT', `the name ${scheduler.type} is reserved; choose another`)
   const isNeeded =
     hasSchedules || (definitions.size > 0 && (await db.get(keys.entityTypes(app, scheduler.type))) !== undefined)
-  return isNeeded ? new Map(definitions).set(scheduler.type, scheduler) : definitions
+  return isNeeded ? new Map(definitions).set(scheduler.type, hostedScheduler()) : definitions
 }
 
 export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {

@@ -123,6 +123,21 @@ describe.each([
   })
 })
 
+it.each([
+  ['30 2,14 * * *', '2027-03-27T23:00Z', ['01:00', '12:30']],
+  ['30 2,14 * * *', '2027-10-30T22:00Z', ['00:30', '13:30']],
+  ['30 1-3 * * *', '2027-10-30T22:00Z', ['23:30', '00:30', '02:30']],
+  ['0,30 2 * * *', '2027-10-30T22:00Z', ['00:00', '00:30']],
+  ['0 2,3 * * *', '2027-03-27T23:00Z', ['01:00']],
+  ['30 */2 * * *', '2027-10-30T22:00Z', ['22:30', '00:30', '01:30', '03:30']],
+])('%s in Berlin, on the day that begins at %s, first occurs at %j in UTC', (cron, midnight, times) => {
+  const driver = new Driver()
+  driver.nowMs = Date.parse(midnight)
+  driver.register(1, { cron, timeZone: 'Europe/Berlin', overlap: 'allow', catchUp: 'all' })
+  driver.jump((cron.includes('/') ? 6 : 23) * HOUR)
+  expect(driver.starts.map(({ atMs }) => new Date(atMs).toISOString().slice(11, 16))).toEqual(times)
+})
+
 describe('the scheduler', () => {
   it.each([
     ['skip', 1, [1]],
