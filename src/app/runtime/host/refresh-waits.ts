@@ -14,8 +14,8 @@ const POLL_INTERVAL_MS = 100
  * Holds back a new host's first reads of a type's indexes, whose entries may be from before one of its migrations.
  *
  * Meanwhile the shards refresh them: they load each entity, and make an index unreadable if an entry has changed. After
- * a new migration, reads fail until the refresh has ended. The refresh that any later release or restart causes only
- * delays them, because the migrations are nearly always the same (decision 0135).
+ * a new or edited migration, reads fail until the refresh has ended. The refresh that any other release or restart causes
+ * only delays them, because what the migrations call is nearly always the same (decision 0135).
  */
 export class RefreshWaits {
   readonly #host: HostServices & LocalHost

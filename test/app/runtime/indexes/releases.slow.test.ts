@@ -301,6 +301,27 @@ describe('across releases', () => {
         expect(await countRepriced()).toBeOneOf([0, 'FAILED_PRECONDITION'])
       }))
 
+    it.each([
+      ['has ended', true],
+      ['is interrupted', false],
+    ])('no read has its earlier value after a correction under the same version, if a refresh %s', (_, hasEnded) =>
+      withSite(Before, async (site) => {
+        const Mistaken = auction({ shards: 1, version: 2, migrations: { 1: (old: State) => ({ ...old }) } })
+        await site.app.index(Before, 'byPrice').ready()
+        await openAuctions(site.app, 500)
+        let mistaken = await replaceHost(site, site.host, Mistaken)
+        await site.cluster.clock.sleep('1s')
+        await mistaken.index.ready()
+        if (!hasEnded) mistaken = await replaceHost(site, mistaken.next, Mistaken)
+        const corrected = await replaceHost(site, mistaken.next, After)
+        expect(await corrected.countRepriced()).toBeOneOf([1, 'FAILED_PRECONDITION'])
+        await corrected.index.ready()
+        expect(await corrected.countRepriced()).toBe(1)
+        const rolledBack = await replaceHost(site, corrected.next, Mistaken)
+        expect(await rolledBack.countRepriced()).toBeOneOf([0, 'FAILED_PRECONDITION'])
+      }),
+    )
+
     it('the host only warns until the upgrade is finalized', () =>
       withSite(Before, async (site) => {
         await setAppFormat(site.cluster, 9, APP)

@@ -27,6 +27,8 @@ export interface Build {
 /** The code that has turned stored states into the states that were indexed. */
 export interface IndexingCode {
   readonly schemaVersion: number
+  /** See `EntityDefinition.migrationsHash`. Hosts of 0.8.0 do not store it. */
+  readonly migrationsHash?: number
   /** How many backfills the code applies. */
   readonly backfills: number
   /**
@@ -49,7 +51,7 @@ export interface IndexProgress {
   readonly usesMigrations: boolean
   /** While entries are being recomputed with `code`, the lowest id that is left. */
   readonly refreshFrom: string | null
-  /** Set if the last refresh to begin has followed a change of the version. See `awaitsMigration`. */
+  /** Set if the last refresh to begin has followed a change of the migrations. See `awaitsMigration`. */
   readonly isMigration?: true
 }
 
@@ -90,7 +92,7 @@ export function withCode(progress: IndexProgress, code: IndexingCode, isMigratio
   return { ...rest, code, usesMigrations: false, refreshFrom: '', ...(isMigration && { isMigration }) }
 }
 
-/** Whether the shard is comparing its entries with the states of another version. Until then, they may not be read. */
+/** Whether the shard is comparing its entries with the states that other migrations yield. Until then, they may not be read. */
 export function isMigrating({ isMigration, refreshFrom }: IndexProgress): boolean {
   return isMigration === true && refreshFrom !== null
 }
@@ -127,12 +129,27 @@ export function isRefreshing(progress: IndexProgress, { current }: IndexCatalog,
   return progress.refreshFrom !== null || needsRefresh(progress, wanted)
 }
 
+/** Whether entries may depend on a migration. A refresh sets `usesMigrations` anew, so until it ends, any may. */
+export function mayUseMigrations({ usesMigrations, refreshFrom }: IndexProgress): boolean {
+  return usesMigrations || refreshFrom !== null
+}
+
+/** Whether entries may depend on a migration that has been edited since. */
+export function hasEditedMigration(
+  progress: IndexProgress,
+  { migrationsHash }: Pick<IndexingCode, 'migrationsHash'>,
+): boolean {
+  const indexed = progress.code.migrationsHash ?? migrationsHash
+  return indexed !== migrationsHash && mayUseMigrations(progress)
+}
+
 /**
  * A release can change a migration without raising the version, which matters only if entries depend on a migration.
  */
-function needsRefresh(progress: IndexProgress, { schemaVersion, backfills, release }: IndexingCode): boolean {
+function needsRefresh(progress: IndexProgress, wanted: IndexingCode): boolean {
+  const { schemaVersion, backfills, release } = wanted
   const { code, usesMigrations } = progress
   if (maintainedIds(progress).length === 0) return false
   if (code.schemaVersion !== schemaVersion || code.backfills !== backfills) return true
-  return usesMigrations && code.release !== release
+  return hasEditedMigration(progress, wanted) || (usesMigrations && code.release !== release)
 }

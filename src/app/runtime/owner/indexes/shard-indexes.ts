@@ -44,8 +44,13 @@ export type StoredEntries = ReadonlyMap<number, Entries>
 export const NOTHING_STORED: StoredEntries = new Map()
 
 export function indexingCodeOf({ ports, router }: HostServices, definition: EntityDefinition): IndexingCode {
-  const { schemaVersion, backfills = [] } = definition
-  return { schemaVersion, backfills: backfills.length, release: ports.generation ?? router.directory.self ?? '' }
+  const { schemaVersion, migrationsHash, backfills = [] } = definition
+  return {
+    schemaVersion,
+    migrationsHash,
+    backfills: backfills.length,
+    release: ports.generation ?? router.directory.self ?? '',
+  }
 }
 
 /**

@@ -77,5 +77,5 @@ function statusOf(
 /** Returns the warning for an index that is read during a refresh. */
 export function describeRefresh(index: string): string {
   const problem = `${index} is still being compared with the migrated states, and has the earlier values meanwhile`
-  return `${problem}; if this release changes what a migration does to an indexed field, rebuild it in the console`
+  return `${problem}; if this release changes a function or constant that a migration uses for an indexed field, rebuild it in the console`
 }
