@@ -1,4 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander'
+import { adviceOnGap } from '../../src/app/model/consumer/partition.js'
 import { readConsumer } from '../../src/app/runtime/storage/inspect/consumers.js'
 import { notFound } from '../../src/common/base/arguments.js'
 import { describeRetentionHold } from '../../src/platform/console/commit-text.js'
@@ -34,7 +35,7 @@ export function consumerCommand(context: Context): Command {
 
   const acknowledge = clusterCommand('acknowledge', {
     summary: 'accept the loss of the commits that a consumer has missed',
-    details: 'They then no longer count as MISSED or LAG in `holdfast consumer list`.',
+    details: 'The consumer continues with the commits that are left. Its output lacks the others for good.',
     examples: ['holdfast consumer acknowledge leaders'],
   })
     .argument('<name>', 'the consumer')
@@ -74,7 +75,7 @@ function listCommand(context: Context): Command {
     summary: 'list consumers with their lag and dead letters',
     details: `
 LAG, DEAD LETTERS and MISSED count commits. HOLD is how long the source keeps unread commits beyond
-its retention. Commits that were deleted unread are MISSED, and stay in LAG until acknowledged.`,
+its retention. Commits that were deleted unread are MISSED, and stop the consumer until acknowledged.`,
     examples: ['holdfast consumer list'],
   })
     .argument('[name]', 'only this consumer')
@@ -104,6 +105,8 @@ its retention. Commits that were deleted unread are MISSED, and stay in LAG unti
       )
       const tables = [table(['APP', 'CONSUMER', 'SOURCE', 'PARTITIONS', 'LAG', 'DEAD LETTERS', 'MISSED', 'HOLD'], rows)]
       if (failures.length > 0) tables.push(table(['CONSUMER', 'COMMIT', 'ERROR'], failures))
+      for (const { app, name } of consumers.filter(({ isStopped }) => isStopped))
+        tables.push(`${name} has stopped at missed commits; ${adviceOnGap(app, name)}`)
       await writeResult(context.terminal, options, consumers, tables.join('\n'))
     })
 }

@@ -370,7 +370,7 @@ groups:
         for: 2m
         labels: { severity: warning, holdfast_cluster: "default" }
         annotations:
-          summary: Commits were deleted before the consumer read them, so its output is incomplete.
+          summary: The consumer has stopped, because commits were deleted before it read them. See `holdfast consumer list`.
   - name: holdfast-runners
     rules:
       - alert: HoldfastRunnerDown

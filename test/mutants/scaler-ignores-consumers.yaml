@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/diagnostics/next-due.ts
     text: |-
-      return lag > missed ? { atMs: 0, reason: `the lag of the consumer ${consumer.type}` } : NOTHING_DUE
+      return hasWork ? { atMs: 0, reason: `the lag of the consumer ${consumer.type}` } : NOTHING_DUE
     replacement: |-
-      return lag < missed ? { atMs: 0, reason: `the lag of the consumer ${consumer.type}` } : NOTHING_DUE
+      return hasWork && status.lag < 0 ? { atMs: 0, reason: `the lag of the consumer ${consumer.type}` } : NOTHING_DUE

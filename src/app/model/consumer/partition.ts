@@ -36,13 +36,11 @@ export interface ShardPosition {
    *
    * The scan is ordered by entity (see `compareCommits`), so a version cannot say how far it has got. Instead, `id` and
    * `revision` name the last commit that was consumed.
-   *
-   * `changesUpTo`, if known, is the shard's count of changes (see below) at the version `upTo`.
    */
-  readonly partial?: CommitId & { readonly upTo: number; readonly changesUpTo?: number }
+  readonly partial?: CommitId & { readonly upTo: number }
   /**
-   * The number of consumed *changes*: commits that have events, or that replace the state. The source shard counts its
-   * changes too, and the consumer's lag is the difference between the two counts.
+   * The number of consumed or missed *changes*: commits that have events, or that replace the state. The source shard
+   * counts its changes too, and the consumer's lag is the difference between the two counts.
    */
   readonly changes: number
   /**
@@ -72,6 +70,8 @@ export interface PartitionState {
   deadLetters: { readonly id: string; commits: number; skipUpTo: number }[]
   /** The number of missed commits that no operator has acknowledged. */
   missed: number
+  /** Set while the partition waits for that acknowledgement. Before format 10, it went on instead. */
+  isStopped?: true
   /**
    * Calls of the handler that never returned, and so may have crashed their hosts. `CrashGuard` uses them to find the
    * commit that is to blame. There is at most one record for each `id`.
@@ -96,14 +96,17 @@ export interface DeadLetterRow {
   readonly error: string | null
 }
 
+/** The outcome of a batch. */
+interface Advance extends ConsumerOffset, Pick<PartitionState, 'missed' | 'isStopped'> {
+  /** One entity id for each commit that was dead-lettered. */
+  readonly deadLetters: readonly string[]
+}
+
 const events = {
-  /** A batch was consumed. `deadLetters` has one entity id for each commit that was dead-lettered. */
-  advanced(
-    state: PartitionState,
-    { watchCursor, positions, deadLetters, missed }: ConsumerOffset & { deadLetters: string[]; missed: number },
-  ) {
+  advanced(state: PartitionState, { watchCursor, positions, deadLetters, missed, isStopped }: Advance) {
     state.offset = { watchCursor, positions: Object.assign(state.offset?.positions ?? {}, positions) }
     state.missed += missed
+    if (isStopped) state.isStopped = true
     for (const id of deadLetters) {
       const known = state.deadLetters.find((each) => each.id === id)
       if (known === undefined) state.deadLetters.push({ id, commits: 1, skipUpTo: 0 })
@@ -112,6 +115,7 @@ const events = {
   },
   missedAcknowledged(state: PartitionState) {
     state.missed = 0
+    delete state.isStopped
   },
   /** This many dead-lettered commits of an entity have been handled or dropped. */
   released(state: PartitionState, { id, commits }: { id: string; commits: number }) {
@@ -162,6 +166,12 @@ export function partitionDefinition(name: string, partitions: number): EntityDef
   const initialState = (): PartitionState => ({ offset: null, deadLetters: [], missed: 0, unfinished: [] })
   const commands = toEntityCommands(partitionCommands, handlers)
   return builtInEntity('consumer', name, { shards: partitions, retention: '10m', initialState, events }, { commands })
+}
+
+/** Says what to do about a consumer that has missed commits. */
+export function adviceOnGap(app: string, consumer: string): string {
+  const acknowledge = `accept the loss with \`holdfast consumer acknowledge ${consumer} --app ${app}\``
+  return `${acknowledge}, or delete the consumer and add one with from: 'state' or from: 'now'`
 }
 
 /**

@@ -11,8 +11,8 @@ export interface ConsumerOptions<E, S = unknown> {
   /** The entity type whose events are consumed. Fixed when the consumer is first hosted. */
   readonly source: Entity<S, E>
   /**
-   * Where a new consumer starts.
-   * - `'earliest'`: at the source's first commit. Those that have expired count as {@link ConsumerStatus.missed}.
+   * Where a new consumer starts. One that has started keeps its position.
+   * - `'earliest'`: at the source's first commit. If any have been deleted, it {@link ConsumerStatus.isStopped | stops}.
    * - `'now'`: with the commits after its first host has started.
    * - `'state'`: like `'now'`, but it first gets the state that each entity had at that point. This implies `withState`.
    * @defaultValue `'earliest'`
@@ -62,7 +62,8 @@ export interface ConsumerOptions<E, S = unknown> {
   readonly timeout?: Duration
   /**
    * How long the source keeps commits beyond its `retention` while this consumer has not read them, at least one
-   * second. A consumer that falls further behind misses commits; see {@link ConsumerStatus.missed}.
+   * second. A consumer that falls further behind misses commits, and {@link ConsumerStatus.isStopped | stops}. A shorter
+   * hold deletes nothing sooner until that time has passed since its deploy.
    * @defaultValue `'7d'`
    */
   readonly retentionHold?: Duration | 'forever'
@@ -171,12 +172,14 @@ export interface ConsumerStatus {
     readonly error: string
   }[]
   /**
-   * The number of commits that were deleted before the consumer read them: they had expired when it started
+   * The number of commits that were deleted before the consumer read them: they had expired or were erased when it started
    * from `'earliest'`, or it exceeded its `retentionHold`.
    * They are counted when the consumer reaches the gap, and until {@link ConsumerHandle.acknowledgeMissed} is called.
    */
   readonly missed: number
-  /** The `retentionHold` in effect, in milliseconds, or null for `'forever'`. */
+  /** Whether a partition has stopped at `missed` commits. It delivers nothing beyond them until they are acknowledged. */
+  readonly isStopped: boolean
+  /** The `retentionHold` that was deployed last, in milliseconds, or null for `'forever'`. */
   readonly retentionHoldMs: number | null
 }
 
@@ -194,7 +197,10 @@ export interface ConsumerHandle {
   ): AsyncIterable<{ partition: number; key: TupleElement[]; value: T }>
   /** Retries all dead letters now. They are also retried automatically, with delays that grow to a minute. */
   retry(): Promise<void>
-  /** Accepts the loss of the `missed` commits, which then no longer count in the status. */
+  /**
+   * Accepts the loss of the `missed` commits, which then no longer count in the status, and of those that were deleted
+   * while the consumer was stopped. It continues with the commits that are left.
+   */
   acknowledgeMissed(): Promise<void>
   /**
    * Permanently drops an entity's dead-lettered commits up to and including `revision`.

@@ -65,6 +65,7 @@ export const ENTITY_TYPE_FIELDS = {
   category: isString,
   source: optional(isString),
   retentionHoldMs: optional(orNull(isNumber)),
+  earlierHold: optional(withFields({ ms: orNull(isNumber), untilMs: isNumber })),
   // Readers allocate and read something for each shard.
   shards: countUpTo(SHARDS_MAX),
   schemaVersion: isCount,

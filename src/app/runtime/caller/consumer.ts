@@ -1,7 +1,7 @@
 import { expectArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
-import { partitionCommands, partitionId, partitionOf } from '../../model/consumer/partition.js'
+import { adviceOnGap, partitionCommands, partitionId, partitionOf } from '../../model/consumer/partition.js'
 import type { ConsumerHandle, ConsumerStatus } from '../../model/consumer/types.js'
 import { RejectedError } from '../../model/entity/calls/outcome.js'
 import type { CommandCall } from '../../model/entity/calls/typed-commands.js'
@@ -74,10 +74,8 @@ export class ConsumerClient implements ConsumerHandle {
     const reads = shardsOf(stored).map((shard) => readPartitionState(this.#context.db, shard, source, partitions))
     const missed = (await Promise.all(reads)).reduce((sum, state) => sum + state.missed, 0)
     if (missed === 0) return
-    const problem = `the rows of ${type} are incomplete, because it missed ${missed} commits of ${source} that had expired`
-    const command = `holdfast consumer acknowledge ${type} --app ${app}`
-    const advice = `replace it with a new consumer that has from: 'state', or accept the loss with: ${command}`
-    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+    const problem = `the rows of ${type} are incomplete, because it missed ${missed} commits of ${source} that had been deleted`
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${adviceOnGap(app, type)}`)
   }
 
   async #callAllPartitions(command: CommandCall): Promise<void> {

@@ -26,7 +26,7 @@ import { functionVersionOf } from '../../model/workflow/api/task-label.js'
 import { isFinished } from '../../model/workflow/state/run.js'
 import { needsExpiryBackfill } from '../owner/changed-lifetimes.js'
 import type { Registry } from '../routing/registry.js'
-import { readConsumer } from '../storage/inspect/consumers.js'
+import { readConsumerProgress } from '../storage/inspect/consumers.js'
 import { readShardRecords, shardsOf } from '../storage/inspect/lists.js'
 import { openRunsIn } from '../storage/inspect/run-code.js'
 
@@ -121,10 +121,10 @@ export class DueReader {
   }
 
   async #readConsumer(consumer: DeclaredType): Promise<Due> {
-    const { lag, missed, deadLetters } = await readConsumer(this.#db, { ...consumer, app: this.#app })
-    if (deadLetters.length > 0) return { atMs: 0, reason: `retrying the dead letters of the consumer ${consumer.type}` }
-    // Missed commits count as lag until an operator acknowledges them, but no host can consume them.
-    return lag > missed ? { atMs: 0, reason: `the lag of the consumer ${consumer.type}` } : NOTHING_DUE
+    const { status, hasWork } = await readConsumerProgress(this.#db, { ...consumer, app: this.#app })
+    if (status.deadLetters.length > 0)
+      return { atMs: 0, reason: `retrying the dead letters of the consumer ${consumer.type}` }
+    return hasWork ? { atMs: 0, reason: `the lag of the consumer ${consumer.type}` } : NOTHING_DUE
   }
 
   /** Reads the record before the indexes, because index entries move only from the record into rows. */

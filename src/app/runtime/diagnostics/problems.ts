@@ -13,6 +13,7 @@
  * - `failedCommit`, `missedCommit`: a consumer's handler fails on a commit, or the commit expired before it was read.
  */
 import type { Holdfast } from '../../../client/types.js'
+import { adviceOnGap } from '../../model/consumer/partition.js'
 import { messageOf } from '../../model/entity/calls/outcome.js'
 import type { EntityCategory } from '../../model/entity/definition.js'
 import {
@@ -228,7 +229,7 @@ async function findStuckRuns({ db }: ProblemQuery, type: RegisteredType, records
 
 async function findConsumerProblems({ db, nowMs }: ProblemQuery, type: RegisteredType): Promise<Finding[]> {
   const { status, isLaggingAt } = await readConsumerProgress(db, type)
-  const { source, lag, missed, deadLetters } = status
+  const { source, lag, missed, isStopped, deadLetters } = status
   const [failed] = deadLetters
   const findings: Finding[] = []
   if (failed !== undefined) {
@@ -239,16 +240,14 @@ async function findConsumerProblems({ db, nowMs }: ProblemQuery, type: Registere
       cause: `revision ${failed.revision} of ${source}/${failed.id}: ${failed.error}`,
     })
   }
-  if (isLaggingAt(nowMs)) {
+  if (!isStopped && isLaggingAt(nowMs)) {
     const cause = `it is not keeping up with ${source}; its handler is slow, or no host runs it`
     findings.push({ kind: 'consumerLag', count: lag - missed, cause })
   }
-  if (missed > 0)
-    findings.push({
-      kind: 'missedCommit',
-      count: missed,
-      cause: `commits of ${source} expired before it had read them; a new consumer with from: 'state' needs no history`,
-    })
+  if (missed > 0) {
+    const problem = `commits of ${source} were deleted before it had read them${isStopped ? ', so it has stopped' : ''}`
+    findings.push({ kind: 'missedCommit', count: missed, cause: `${problem}; ${adviceOnGap(type.app, type.type)}` })
+  }
   return findings
 }
 

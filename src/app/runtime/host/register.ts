@@ -8,12 +8,15 @@
  */
 
 import { HoldfastError } from '../../../common/base/errors.js'
+import type { Version } from '../../../common/base/ids.js'
+import { versionMs } from '../../../common/base/version.js'
 import {
   type ConsumerDefinition,
   defaultPartitions,
   expectPartitions,
   isConsumer,
 } from '../../model/consumer/consumer.js'
+import { earlierHoldOf } from '../../model/consumer/retention-hold.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
 import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
@@ -128,10 +131,14 @@ export async function registerEntityType(
   if (entry === undefined && isConsumer(definition) && definition.from !== 'earliest')
     await writeOrigins(ports.db, app, definition)
   try {
+    const isUnchanged = { check: key, ifVersion: entry?.version ?? 0 }
+    // A batch that only checks is given a version too, which tells the cluster's time.
+    const readTime = async () => versionMs((await ports.db.batch([isUnchanged])).version as Version)
+    const hold = stored.retentionHoldMs !== current.retentionHoldMs && earlierHoldOf(stored, current, await readTime())
     await ports.db.batch([
-      { check: key, ifVersion: entry?.version ?? 0 },
+      isUnchanged,
       { check: keys.deletedConsumer(app, type), ifAbsent: true },
-      { put: key, value: row, codec: 'msgpack' },
+      { put: key, value: { ...row, ...hold }, codec: 'msgpack' },
       registryChange(app),
     ])
     return hosted

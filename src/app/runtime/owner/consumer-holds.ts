@@ -5,6 +5,7 @@
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
 import { partitionOf } from '../../model/consumer/partition.js'
+import { holdMsAt } from '../../model/consumer/retention-hold.js'
 import { currentPosition, START_POSITION } from '../storage/consumers/source.js'
 import { readPartitionState } from '../storage/inspect/consumers.js'
 import type { ShardServices } from './services.js'
@@ -20,6 +21,8 @@ export interface RetentionHold {
   readonly neededFromMs: number
   /** How long after their retention the hold keeps commits. */
   readonly holdMs: number
+  /** Whether the partition has stopped at a gap, and so will not catch up by itself. */
+  readonly isStopped: boolean
 }
 
 /** Reads the committed offsets of all registered consumers of a shard, whether or not a host is running them. */
@@ -32,9 +35,15 @@ export async function readRetentionHolds({ host, key, definition }: ShardService
   if (consumers.length === 0) return []
   const current = await currentPosition(db, key)
   return Promise.all(
-    consumers.map(async ([consumer, { shards: partitions, retentionHoldMs }]) => {
+    consumers.map(async ([consumer, row]) => {
+      const partitions = row.shards
       const partition = partitionOf(number, { shards: definition.shards, partitions })
-      const { offset } = await readPartitionState(db, { app, type: consumer, number: partition }, type, partitions)
+      const { offset, isStopped = false } = await readPartitionState(
+        db,
+        { app, type: consumer, number: partition },
+        type,
+        partitions,
+      )
       const { after, changes, initialAfterId } = offset.positions[number] ?? START_POSITION
       // A new consumer may first read the state of every entity, and `initialAfterId` is set until it has. `changes`
       // counts the commits that matter to consumers. With both done, it needs no commit that the shard has now.
@@ -44,7 +53,8 @@ export async function readRetentionHolds({ host, key, definition }: ShardService
         partition,
         consumedVersion: hasCaughtUp ? current.after : after,
         neededFromMs: hasCaughtUp ? Number.POSITIVE_INFINITY : versionMs(after as Version),
-        holdMs: retentionHoldMs ?? Number.POSITIVE_INFINITY,
+        holdMs: holdMsAt(row, directory.nowMs()),
+        isStopped,
       }
     }),
   )

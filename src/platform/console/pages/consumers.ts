@@ -19,7 +19,7 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
   const hosts = await readHosts(request.db, [...new Set(consumers.map(({ app }) => app))], Date.now())
   const isHosted = (app: string, type: string) =>
     hosts.some((host) => host.up && host.app === app && host.serves.includes(type))
-  const rows = all.map(({ app, type, source, partitions, lag, missed, retentionHoldMs }) => {
+  const rows = all.map(({ app, type, source, partitions, lag, missed, isStopped, retentionHoldMs }) => {
     return [
       app,
       type,
@@ -29,6 +29,7 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
       count(lag),
       [
         count(missed),
+        isStopped && ' (stopped) ',
         missed > 0 &&
           request.may('repair', { app, type }) &&
           action(urlOf('/consumers', { app, type, action: 'acknowledge', shown: missed }), 'Acknowledge', {

@@ -43,6 +43,7 @@ describe('a consumer', () => {
         lag: 1,
         deadLetters: [],
         missed: 0,
+        isStopped: false,
         retentionHoldMs: 7 * 86_400_000,
       })
       await host.restart()
@@ -120,6 +121,29 @@ describe('a consumer', () => {
       expect((await app.consumer(notes).status()).deadLetters).toMatchObject([
         { error: expect.stringContaining('rows; expected at most 900') },
       ])
+    })
+  })
+
+  it.each<[string, (ctx: ConsumerContext, n: number) => void]>([
+    ['messages', (ctx, n) => ctx.send(List, 'b').add(n)],
+    ['rows', (ctx, n) => ctx.put([n], n)],
+  ])('fails a handler as soon as it has too many %s, even if it catches the error', (what, produce) => {
+    const refusedAt: number[] = []
+    const { notes } = recordingConsumer({}, (_, ctx) => {
+      let n = 0
+      try {
+        for (; n < 20_000; n++) produce(ctx, n)
+      } catch (error) {
+        expect(error).toMatchObject({ code: 'TOO_LARGE' })
+        refusedAt.push(n)
+      }
+    })
+    return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
+      await Promise.all([app.entity(List, 'a').add(1), cluster.clock.sleep(500)])
+      expect(refusedAt[0]).toBeLessThan(2_000)
+      const { deadLetters } = await app.consumer(notes).status()
+      expect(deadLetters).toMatchObject([{ error: expect.stringContaining(`${what}; expected at most`) }])
+      expect(await take(1, app.consumer(notes).rows())).toEqual([])
     })
   })
 

@@ -168,7 +168,7 @@ describe('once events have expired', () => {
       await cluster.clock.sleep('3s')
       const handle = app.consumer(counts)
       expect(await errorOf(take(1, handle.rows()))).toMatch(/^FAILED_PRECONDITION.*missed 3 commits/)
-      await handle.acknowledgeMissed()
+      await Promise.all([handle.acknowledgeMissed(), cluster.clock.sleep('1s')])
       expect(await take(1, handle.rows())).toMatchObject([{ value: 1 }])
     }))
 

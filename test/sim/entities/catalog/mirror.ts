@@ -41,8 +41,10 @@ export class Mirror {
   }
 
   async outstanding(app: App): Promise<string[]> {
-    const { lag, missed, deadLetters } = await app.consumer(MIRROR).status()
-    return lag > missed || deadLetters.length > 0 ? [`the consumer has ${JSON.stringify({ lag, deadLetters })}`] : []
+    const { lag, isStopped, deadLetters } = await app.consumer(MIRROR).status()
+    return (lag > 0 && !isStopped) || deadLetters.length > 0
+      ? [`the consumer has ${JSON.stringify({ lag, deadLetters })}`]
+      : []
   }
 
   /** Checks that the consumer got each item's state as of its origin, and then exactly the later changes. */

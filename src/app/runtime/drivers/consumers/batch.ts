@@ -9,6 +9,14 @@ import type { Shard } from '../../owner/shard.js'
 import type { DeliveredCommit, EncodedCommit } from '../../storage/consumers/items.js'
 
 /**
+ * Whether the handler gets a commit. One without events is only for a consumer `withState`, but may have been read or
+ * dead-lettered for that option before a deploy removed it.
+ */
+export function isDelivered({ withState }: ConsumerDefinition, { bytes, state }: EncodedCommit): boolean {
+  return withState || state === undefined || decode<DeliveredCommit>(bytes).events !== undefined
+}
+
+/**
  * Decodes the commits that a consumer has read from its source entity type, into the objects that its handler gets.
  * Each call of the handler gets new ones, because it may change them. Loading a state runs the source's migrations.
  *

@@ -1,7 +1,10 @@
+import { onAbort } from '../../../../common/base/abort.js'
 import { backoffMs } from '../../../../common/base/backoff.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { FORMAT_OF_0_9 } from '../../../../common/base/library.js'
 import type { ConsumerDefinition } from '../../../model/consumer/consumer.js'
 import {
+  adviceOnGap,
   type CommitId,
   type PartitionContext,
   type PartitionState,
@@ -22,18 +25,13 @@ import type { EncodedCommit, SourceItem } from '../../storage/consumers/items.js
 import { readOrigin, SourceReader } from '../../storage/consumers/source.js'
 import { CrashGuard } from './crash-guard.js'
 import { deadLetterDeletions, deadLetterRows, readDeadLetters } from './dead-letters.js'
-import { BatchEffects, runHandler } from './effects.js'
+import { BatchEffects, COMMIT_MAX, runHandler } from './effects.js'
 
 const BATCH_BACKOFF = { initialMs: 200, maxMs: 10_000 }
 const DEAD_LETTER_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
 const REGISTRATION_POLL_MS = 5_000
 /** How long a partition retries dead letters before it returns to new commits. */
 const DEAD_LETTER_TIME_SLICE_MS = 1_000
-/**
- * Limits on what the handler may produce for one batch. Its rows must fit into one write to the store, together with
- * the rows that hold its messages.
- */
-const COMMIT_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
 
 /**
  * Runs one partition of a consumer on the host that owns it. The partition is itself an entity, whose state has the
@@ -41,7 +39,8 @@ const COMMIT_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 
  *
  * The driver passes one batch at a time to the handler. It commits the handler's effects together with the new offset,
  * before it starts the next batch. A commit that keeps failing is dead-lettered: it is copied aside, so that the
- * partition can go on, and is retried between batches.
+ * partition can go on, and is retried between batches. At commits that were deleted unread, the partition stops until an
+ * operator acknowledges the loss.
  */
 export class PartitionDriver implements ShardDriver<Activation> {
   /** The driver waits for full receivers by itself (see `#commit`), so the owner's backpressure leaves it alone. */
@@ -113,15 +112,62 @@ export class PartitionDriver implements ShardDriver<Activation> {
         ctx.emit('advanced', { ...origin, deadLetters: [], missed: 0 }),
       )
     }
-    const source = new SourceReader(this.#ports, this.#definition, shard.key, (await this.#state()).offset!)
-    const batches = new CommitBuffer(this.#ports, this.#definition, source.read(this.#stop.signal), () => this.#wake())
+    let isStopped = (await this.#state()).isStopped === true
+    for (;;) {
+      if (isStopped) await this.#waitForAcknowledgement()
+      await this.#consumeUpToGap({ isLossAccepted: isStopped })
+      isStopped = true
+    }
+  }
+
+  /** Dead letters lie before the gap, so they are retried meanwhile. */
+  async #waitForAcknowledgement(): Promise<void> {
     for (;;) {
       await this.#maybeRetryDeadLetters()
-      if (batches.dueMs <= this.#nowMs()) {
-        await this.#consume(batches.take(), this.#definition.maxAttempts)
-        await this.#crashGuard.onBatchConsumed()
-      } else await this.#waitUntil(Math.min(batches.dueMs, this.#retry.atMs))
+      if (!(await this.#state()).isStopped) return
+      await this.#waitUntil(this.#retry.atMs)
     }
+  }
+
+  /** Reads the source from the committed offset, and handles its commits until the partition stops at a gap. */
+  async #consumeUpToGap(options: { isLossAccepted: boolean }): Promise<void> {
+    const { offset } = await this.#state()
+    const source = new SourceReader(this.#ports, this.#definition, this.#shard.key, offset!, options)
+    const reading = new AbortController()
+    const unsubscribe = onAbort(this.#stop.signal, () => reading.abort(this.#stop.signal.reason))
+    try {
+      this.#stop.signal.throwIfAborted()
+      const batches = new CommitBuffer(this.#ports, this.#definition, source.read(reading.signal), () => this.#wake())
+      for (;;) {
+        await this.#maybeRetryDeadLetters()
+        if (batches.dueMs > this.#nowMs()) {
+          await this.#waitUntil(Math.min(batches.dueMs, this.#retry.atMs))
+          continue
+        }
+        const items = batches.take()
+        const gap = items.at(-1)!.missed === undefined ? undefined : items.pop()
+        if (items.length > 0) await this.#consume(items, this.#definition.maxAttempts)
+        await this.#crashGuard.onBatchConsumed()
+        if (gap !== undefined && (await this.#maybeStopAt(gap))) return
+      }
+    } finally {
+      unsubscribe()
+      reading.abort(new HoldfastError('CANCELLED', 'the consumer partition has stopped reading'))
+    }
+  }
+
+  /** Records missed commits. Until the app's upgrade is finalized, the partition goes on, as hosts of 0.8.0 do. */
+  async #maybeStopAt({ positions = [], missed = 0 }: SourceItem): Promise<boolean> {
+    const isStopped = this.#shard.host.router.directory.format >= FORMAT_OF_0_9
+    await this.#commit(new BatchEffects(), [], (ctx) => {
+      const offset = { watchCursor: ctx.state.offset!.watchCursor, positions: Object.fromEntries(positions) }
+      ctx.emit('advanced', { ...offset, deadLetters: [], missed, ...(isStopped && { isStopped }) })
+    })
+    const { type, source } = this.#definition
+    const what = `consumer ${type} missed ${missed} commits of ${source.type}, which were deleted before it read them`
+    const effect = isStopped ? ', and has stopped' : ''
+    this.#ports.logger.log('error', `${what}${effect}; ${adviceOnGap(this.#shard.key.app, type)}`)
+    return isStopped
   }
 
   /**
@@ -192,19 +238,12 @@ export class PartitionDriver implements ShardDriver<Activation> {
     rows: RowWrite[],
     deadLetters: readonly CommitId[],
   ): Promise<void> {
-    const positions = Object.fromEntries(items.flatMap(({ position }) => (position ? [position] : [])))
-    const missed = items.reduce((sum, item) => sum + (item.missed ?? 0), 0)
+    const positions = Object.fromEntries(items.flatMap((item) => item.positions ?? []))
     await this.#commit(effects, rows, (ctx) => {
       const { watchCursor = ctx.state.offset!.watchCursor } =
         items.findLast((item) => item.watchCursor !== undefined) ?? {}
-      ctx.emit('advanced', { watchCursor, positions, deadLetters: deadLetters.map(({ id }) => id), missed })
+      ctx.emit('advanced', { watchCursor, positions, deadLetters: deadLetters.map(({ id }) => id), missed: 0 })
     })
-    if (missed === 0) return
-    const { type, source } = this.#definition
-    const what = `consumer ${type} missed ${missed} commits of ${source.type}, which were deleted before it read them`
-    const command = `holdfast consumer acknowledge ${type} --app ${this.#shard.key.app}`
-    const advice = `Replace it with a new consumer that has from: 'state', or accept the loss with: ${command}`
-    this.#ports.logger.log('error', `${what}. ${advice}`)
   }
 
   /**
@@ -223,7 +262,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
       this.#stop.signal.throwIfAborted()
       try {
         const effects = await runHandler(this.#shard, commits, this.#stop.signal)
-        const error = commitLimitError(effects, rows)
+        const error = effects.limitError(rows)
         return error === null ? effects : { error, keepsAttempts: true }
       } catch (error) {
         this.#stop.signal.throwIfAborted()
@@ -337,19 +376,4 @@ export class PartitionDriver implements ShardDriver<Activation> {
     const { type, source } = this.#definition
     this.#ports.logger.log('warn', `consumer ${type}: commit ${revision} of ${source.type}/${id} ${what}`, { error })
   }
-}
-
-function commitLimitError(
-  { rows, rowBytes, messageBytes }: BatchEffects,
-  extraRows: readonly RowWrite[],
-): HoldfastError | null {
-  const sizes = [
-    ['rows', rows.size + extraRows.length, COMMIT_MAX.rows],
-    ['bytes of rows', extraRows.reduce((sum, { value }) => sum + (value?.length ?? 0), rowBytes), COMMIT_MAX.rowBytes],
-    ['bytes of messages', messageBytes, COMMIT_MAX.messageBytes],
-  ] as const
-  const [what, size, limit] = sizes.find((each) => each[1] > each[2]) ?? []
-  return what === undefined
-    ? null
-    : new HoldfastError('TOO_LARGE', `the batch produces ${size} ${what}; expected at most ${limit}`)
 }

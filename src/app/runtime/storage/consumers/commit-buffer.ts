@@ -19,6 +19,8 @@ export class CommitBuffer {
   #items: SourceItem[] = []
   #commits = 0
   #bytes = 0
+  /** The number of items that report missed commits. */
+  #gaps = 0
   /** Monotonic times at which the newest batch got its first commit, and at which the last batch was taken. */
   #firstMs = 0
   #takenMs: number
@@ -58,13 +60,16 @@ export class CommitBuffer {
   take(): SourceItem[] {
     if (this.#items.length === 0) throw this.#failure!.error
     let [count, commits, bytes] = [0, 0, 0]
-    for (const { commit } of this.#items) {
+    for (const { commit, missed } of this.#items) {
       if (commit !== undefined) {
         if (commits === this.#limits.maxSize || (commits > 0 && bytes + sizeOf(commit) > this.#limits.maxBytes)) break
         commits++
         bytes += sizeOf(commit)
       }
       count++
+      if (missed === undefined) continue
+      this.#gaps--
+      break
     }
     const batch = this.#items.splice(0, count)
     this.#commits -= commits
@@ -78,6 +83,7 @@ export class CommitBuffer {
 
   get #isFull(): boolean {
     const { maxSize, maxBytes } = this.#limits
+    if (this.#gaps > 0) return true
     return this.#commits >= maxSize || this.#bytes >= maxBytes || this.#items.length - this.#commits >= ITEMS_MAX
   }
 
@@ -97,6 +103,7 @@ export class CommitBuffer {
 
   #add(item: SourceItem): void {
     this.#items.push(item)
+    if (item.missed !== undefined) this.#gaps++
     // Such an item changes the lag that operators see, so it is stored after the linger time even without a commit.
     if (item.changesStatus) this.#changesStatus = true
     if (item.watchCursor !== undefined) {

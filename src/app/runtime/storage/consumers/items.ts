@@ -20,10 +20,10 @@ export interface EncodedCommit extends CommitId {
  */
 export interface SourceItem {
   readonly commit?: EncodedCommit
-  readonly position?: readonly [shard: number, ShardPosition]
+  readonly positions?: readonly (readonly [shard: number, ShardPosition])[]
   /** The new cursor. Null clears it, when the reader begins to catch up by scanning. */
   readonly watchCursor?: string | null
-  /** The number of commits before `position` that were deleted before they could be read. */
+  /** The number of commits that were deleted before they could be read. Such an item is the last of its batch. */
   readonly missed?: number
   /** Marks an item without a commit whose offset must be stored soon anyway, because it changes the reported lag. */
   readonly changesStatus?: true

@@ -6,7 +6,7 @@
  * - `after`: all commits up to this store version (a timestamp) are consumed.
  * - `partial`: of the commits with versions in `(after, partial.upTo]`, those up to the entity `partial.id` and its
  *   `partial.revision` are consumed too, in the order of `compareCommits`.
- * - `changes`: the number of consumed changes.
+ * - `changes`: the number of consumed or missed changes.
  *
  * Every batch of commits also rewrites the shard record, which counts the shard's changes. So the record's version and
  * count are the position of a consumer that has everything.
@@ -15,7 +15,6 @@ import type { Change, Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { type ConsumerDefinition, sourceEntity } from '../../../model/consumer/consumer.js'
 import {
-  type CommitId,
   type ConsumerOffset,
   commitAt,
   compareCommits,
@@ -25,7 +24,6 @@ import {
 } from '../../../model/consumer/partition.js'
 import { changesState, type StoredCommit } from '../../../model/entity/log/commit.js'
 import {
-  compareIds,
   type KeySpan,
   keys,
   type RowKey,
@@ -36,17 +34,14 @@ import {
 import { decode } from '../../../model/entity/values/values.js'
 import type { AppPorts } from '../../base/ports.js'
 import { shardsOf } from '../inspect/lists.js'
-import { ChangeTracker, type ShardChanges } from './change-tracker.js'
+import { type Backlog, countBacklog, readCountedPage } from './backlog.js'
+import { ChangeTracker } from './change-tracker.js'
 import type { EncodedCommit, SourceItem } from './items.js'
 import { readInitialStates, withStates } from './states.js'
 
 export const START_POSITION: ShardPosition = { after: 0, changes: 0 }
-const PAGE_ROWS = 1_000
 /** Errors after which a watch cursor is unusable, so that the reader must catch up by scanning. */
 const CURSOR_EXPIRED_CODES: readonly string[] = ['COMPACTED', 'WRONG_CLUSTER', 'DATA_LOSS']
-
-/** Where a scan or a store batch ends: at the version `upTo`, where the count of changes is `changesUpTo`, if known. */
-type Bound = Omit<NonNullable<ShardPosition['partial']>, keyof CommitId>
 
 /**
  * Reads the commits of a partition's source shards, starting at an offset. Normally it follows them with `db.watch`.
@@ -62,18 +57,25 @@ export class SourceReader {
   readonly #shards: readonly ShardKey[]
   readonly #positions: Record<number, ShardPosition>
   readonly #watchCursor: string | null
+  /**
+   * Set from an acknowledgement until the backlog has been counted again. More may have been deleted while the partition
+   * was stopped, and missing states are found one by one, so it would otherwise stop again at once.
+   */
+  #isLossAccepted: boolean
 
   constructor(
     ports: AppPorts,
     consumer: ConsumerDefinition,
     partition: ShardKey,
     { watchCursor, positions }: ConsumerOffset,
+    { isLossAccepted }: { readonly isLossAccepted: boolean },
   ) {
     this.#ports = ports
     this.#consumer = consumer
     this.#shards = sourceShards(consumer, partition)
     this.#positions = { ...positions }
-    this.#watchCursor = watchCursor
+    this.#watchCursor = isLossAccepted ? null : watchCursor
+    this.#isLossAccepted = isLossAccepted
   }
 
   async *read(signal: AbortSignal): AsyncGenerator<SourceItem[], never> {
@@ -82,7 +84,9 @@ export class SourceReader {
     const { app } = this.#shards[0]!
     // A consumer with `from: 'state'` first gets the state of each existing entity. This leaves a stale
     // `initialAfterId` in `#positions`, which is harmless because all later positions are built without that field.
-    for (const shard of this.#shards) yield* readInitialStates(db, shard, this.#positionOf(shard.number))
+    for (const shard of this.#shards)
+      for await (const items of readInitialStates(db, shard, this.#positionOf(shard.number)))
+        yield this.#reported(items)
     const commits = this.#readCommits(signal)
     if (!withState) return yield* commits
     for await (const items of commits) yield* withStates(db, items, (id) => sourceEntity(app, source, id))
@@ -123,8 +127,8 @@ export class SourceReader {
   }
 
   /**
-   * Scans all shards, so that a watch from the cursor `from` misses nothing. Given the tracker of a previous scan, it
-   * reads only the entities listed there. Returns the tracker of this scan, or null if that never got beyond `from`.
+   * Scans all shards, so that a watch from the cursor `from` misses nothing. Returns the tracker of this scan, or null if
+   * that never got beyond `from`.
    */
   async *#catchUpAll(
     from: string,
@@ -133,14 +137,8 @@ export class SourceReader {
   ): AsyncGenerator<SourceItem[], ChangeTracker | null> {
     const tracker = new ChangeTracker(from, (stop) => this.#watch(from, stop), signal)
     try {
-      // Start with the shard that is furthest behind, whose unread commits are likely to expire first.
-      const oldestFirst = this.#shards.toSorted(
-        (a, b) => this.#positionOf(a.number).after - this.#positionOf(b.number).after,
-      )
-      for (const shard of oldestFirst) {
-        const changed = previousTracker?.shards.get(shard.number)
-        if (previousTracker === null || changed !== undefined) yield* this.#catchUp(shard, changed)
-      }
+      const backlogs = yield* this.#countBacklogs(previousTracker, signal)
+      for (const [shard, backlog] of backlogs) yield* this.#readBacklog(shard, backlog)
     } finally {
       tracker.stop()
     }
@@ -162,95 +160,89 @@ export class SourceReader {
         yield this.#advanceTo(shard, { after: version, changes: decode<ShardRecord>(value).changes ?? 0 })
       // Several commits share the version of their batch, and the consumer may stop between them. So the position says
       // that everything before this version is consumed, and this version only up to this commit.
-      else yield this.#commitItem(shard, { ...commitId, bytes: value }, version - 1, { upTo: version })
+      else yield this.#commitItem(shard, { ...commitId, bytes: value }, version - 1, version)
     }
   }
 
   /**
-   * Scans one shard up to its current position, or up to the end of `changed`. It first finishes an interrupted scan.
+   * Counts what is left in all shards, and reports all that they miss as one gap, which takes one acknowledgement. Given
+   * the tracker of a previous scan, it looks only at the entities listed there.
    */
-  async *#catchUp(shard: ShardKey, changed?: ShardChanges): AsyncGenerator<SourceItem[]> {
-    const end = changed?.end ?? (await currentPosition(this.#ports.db, shard))
-    const { partial } = this.#positionOf(shard.number)
-    // `changed.end` is as of the tracker's cursor, and the previous scan may have gone further. Here and below, the
-    // consumer is then already past `end`, and the watch delivers the rest.
-    if (partial !== undefined && partial.upTo > end.after) return
-    if (partial !== undefined) yield* this.#scan(shard, partial, changed)
-    const { after, changes } = this.#positionOf(shard.number)
-    if (end.after < after) return
-    if (end.changes === changes) yield [this.#advanceTo(shard.number, end)]
-    else yield* this.#scan(shard, { upTo: end.after, changesUpTo: end.changes }, changed)
+  async *#countBacklogs(
+    previousTracker: ChangeTracker | null,
+    signal: AbortSignal,
+  ): AsyncGenerator<SourceItem[], Map<number, Backlog>> {
+    const backlogs = new Map<number, Backlog>()
+    // Start with the shard that is furthest behind, whose unread commits are likely to expire first.
+    const oldestFirst = this.#shards.toSorted(
+      (a, b) => this.#positionOf(a.number).after - this.#positionOf(b.number).after,
+    )
+    for (const shard of oldestFirst) {
+      const changed = previousTracker?.shards.get(shard.number)
+      if (previousTracker !== null && changed === undefined) continue
+      const end = changed?.end ?? (await currentPosition(this.#ports.db, shard))
+      const backlog = await countBacklog(
+        this.#ports,
+        shard,
+        { start: this.#positionOf(shard.number), end, changed },
+        signal,
+      )
+      if (backlog !== null) backlogs.set(shard.number, backlog)
+    }
+    const gaps = [...backlogs].filter(([, { missed }]) => missed > 0)
+    if (gaps.length > 0) yield this.#reported([this.#gapItem(gaps)])
+    this.#isLossAccepted = false
+    return backlogs
   }
 
-  /**
-   * Scans a shard's unconsumed commits up to a bound. The shard record counts all changes, so those that
-   * the scan does not find have been deleted.
-   */
-  async *#scan(shard: ShardKey, bound: Bound, changed?: ShardChanges): AsyncGenerator<SourceItem[]> {
-    const start = this.#positionOf(shard.number)
-    for (const span of spansToScan(shard, start, changed)) yield* this.#scanSpan(shard, span, start, bound)
-    const found = this.#positionOf(shard.number).changes
-    const changes = bound.changesUpTo ?? found
-    yield [{ ...this.#advanceTo(shard.number, { after: bound.upTo, changes }), missed: Math.max(0, changes - found) }]
-  }
-
-  /** Each page is a separate scan, so a slow handler does not hold back MVCC garbage collection. */
-  async *#scanSpan(shard: ShardKey, span: KeySpan, start: ShardPosition, bound: Bound): AsyncGenerator<SourceItem[]> {
-    const { db, limits } = this.#ports
-    for (let { end } = span, hasMore = true; hasMore;) {
-      const items: SourceItem[] = []
-      let [rows, bytes] = [0, 0]
-      hasMore = false
-      const page = { ...span, end, limit: PAGE_ROWS, reverse: true, raw: true }
-      for await (const { key, value, version } of db.scan<Uint8Array>(page)) {
-        const commitId = commitAt(key as RowKey)
-        if (commitId !== null && version <= bound.upTo && !isConsumed(start, commitId, version))
-          items.push(this.#commitItem(shard.number, { ...commitId, bytes: value }, start.after, bound))
-        end = key as RowKey
-        bytes += value.length
-        rows++
-        hasMore = rows === PAGE_ROWS || limits.exceeds('messageBytesTarget', bytes)
-        if (hasMore) break
+  async *#readBacklog(shard: number, { scans, end }: Backlog): AsyncGenerator<SourceItem[]> {
+    for (const scan of scans) {
+      for (const page of scan.pages) {
+        const { commits, missed } = await readCountedPage(this.#ports, scan, page)
+        if (missed > 0) yield [this.#gapItem([[shard, { missed }]])]
+        yield commits.map((commit) => this.#commitItem(shard, commit, scan.start.after, scan.upTo))
       }
-      yield items
+      yield [this.#advanceTo(shard, { after: scan.upTo, changes: this.#positionOf(shard).changes })]
     }
+    yield [this.#advanceTo(shard, end)]
+  }
+
+  /** Adds the missed changes to the positions of their shards, so that no later count finds them missing again. */
+  #gapItem(gaps: readonly (readonly [shard: number, { readonly missed: number }])[]): SourceItem {
+    const positions = gaps.flatMap(([shard, { missed }]) => {
+      const { after, partial, changes } = this.#positionOf(shard)
+      return this.#advanceTo(shard, { after, ...(partial && { partial }), changes: changes + missed }).positions
+    })
+    return { positions, missed: gaps.reduce((sum, [, { missed }]) => sum + missed, 0) }
+  }
+
+  /** Leaves out the losses that an operator has just accepted. */
+  #reported(items: SourceItem[]): SourceItem[] {
+    return this.#isLossAccepted ? items.map(({ missed: _, ...item }) => item) : items
   }
 
   /**
    * Advances the position past a commit. The item carries the commit only if the handler is to get it. A change without
    * events goes only to a consumer `withState`. For others it just lowers the lag, which `changesStatus` announces.
    */
-  #commitItem(shard: number, commit: EncodedCommit, after: number, bound: Bound): SourceItem {
+  #commitItem(shard: number, commit: EncodedCommit, after: number, upTo: number): SourceItem {
     const decoded = decode<StoredCommit>(commit.bytes)
     const changes = this.#positionOf(shard).changes + (changesState(decoded) ? 1 : 0)
-    const partial = { ...bound, id: commit.id, revision: commit.revision }
+    const partial = { upTo, id: commit.id, revision: commit.revision }
     const item = this.#advanceTo(shard, { after, partial, changes })
     if (!changesState(decoded)) return item
     const isDelivered = decoded.events !== undefined || this.#consumer.withState
     return isDelivered ? { ...item, commit } : { ...item, changesStatus: true }
   }
 
-  #advanceTo(shard: number, position: ShardPosition): SourceItem {
+  #advanceTo(shard: number, position: ShardPosition): Required<Pick<SourceItem, 'positions'>> {
     this.#positions[shard] = position
-    return { position: [shard, position] }
+    return { positions: [[shard, position]] }
   }
 
   #positionOf(shard: number): ShardPosition {
     return this.#positions[shard] ?? START_POSITION
   }
-}
-
-/** Returns the spans that contain a shard's unconsumed commits, in the order of `compareCommits`. */
-function spansToScan(shard: ShardKey, { partial }: ShardPosition, changed?: ShardChanges): KeySpan[] {
-  if (changed !== undefined) {
-    return [...changed.firstRevisions]
-      .sort(([a], [b]) => compareIds(b, a))
-      .map(([id, first]) => ({ start: keys.entity({ shard, id }), end: keys.commit({ shard, id }, first - 1) }))
-  }
-  // The spans are scanned in reverse, so a resumed scan ends before the last consumed commit. Otherwise it ends at
-  // `[]`, which sorts after all entity ids and before the shard's indexes.
-  const end = partial ? keys.commit({ shard, id: partial.id }, partial.revision) : [...keys.shardRecord(shard), []]
-  return [{ start: keys.entity({ shard, id: '' }), end }]
 }
 
 function sourceShards(

@@ -54,12 +54,12 @@ export async function* readInitialStates(
     const next = hasLaterRows ? await db.get<StoredCommit>(keys.commit(entity, revision + 1)) : undefined
     const includesNext = next?.erased !== undefined && next.erased.version <= start.after
     const item = await readInitialState(db, entity, includesNext ? revision + 1 : revision)
-    return { ...item, position: [shard.number, { ...start, initialAfterId: id }] }
+    return { ...item, positions: [[shard.number, { ...start, initialAfterId: id }]] }
   }
   for await (const page of revisionsAt(db, shard, start.after, initialAfterId)) {
     while (page.length > 0) yield await Promise.all(page.splice(0, STATES_PER_READ).map(read))
   }
-  yield [{ position: [shard.number, start], changesStatus: true }]
+  yield [{ positions: [[shard.number, start]], changesStatus: true }]
 }
 
 /** Adds its state to each commit that leaves one. A commit whose state is no longer kept is reported as missed. */
@@ -82,7 +82,7 @@ export async function* withStates(
       const { commit, ...progress } = item
       if (commit === undefined || !commits.includes(commit)) return item
       const state = states.get(commit.id)?.get(commit.revision)
-      if (state === undefined) return { ...progress, missed: 1, changesStatus: true }
+      if (state === undefined) return { ...progress, missed: 1 }
       return { ...progress, commit: { ...commit, state } }
     })
   }

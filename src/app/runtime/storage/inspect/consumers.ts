@@ -12,6 +12,7 @@ import {
   type PartitionState,
   partitionDefinition,
   partitionId,
+  partitionOf,
   type ShardPosition,
 } from '../../../model/consumer/partition.js'
 import type { ConsumerStatus } from '../../../model/consumer/types.js'
@@ -36,6 +37,7 @@ export async function readConsumer(db: Holdfast, consumer: StoredEntityType & En
 /**
  * Like `readConsumer`, but can also tell lag that needs attention from commits that are about to be consumed. `oldestMs`
  * estimates the time of the oldest unconsumed commit. It is infinite without one, and 0 if it is unknown.
+ * `hasWork` is whether a host could consume anything, which it cannot in a partition that has stopped at a gap.
  */
 export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityType & EntityTypeRow) {
   const { app, source = '', shards: partitions, retentionHoldMs = null } = consumer
@@ -61,6 +63,7 @@ export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityT
     lag: Math.max(0, lag) + missed,
     deadLetters,
     missed,
+    isStopped: states.some((state) => state.isStopped),
     retentionHoldMs,
   }
   // Estimate when each shard's oldest unconsumed commit was made. It lies between the time of the consumer's position
@@ -73,7 +76,10 @@ export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityT
       : (records[shard]!.lastCommitAt ?? 0)
   })
   const oldestMs = lag > 0 ? Math.min(...behindSinceMs) : Number.POSITIVE_INFINITY
-  return { status, oldestMs, isLaggingAt: (nowMs: number) => nowMs - oldestMs > LAGGING_MS }
+  const hasWork = unconsumed.some(
+    (commits, shard) => commits > 0 && !states[partitionOf(shard, { shards, partitions })]!.isStopped,
+  )
+  return { status, hasWork, oldestMs, isLaggingAt: (nowMs: number) => nowMs - oldestMs > LAGGING_MS }
 }
 
 /** Reads the committed state of a partition. One that has not started yet gets the offset at which it will start. */
@@ -89,7 +95,7 @@ export async function readPartitionState(db: Holdfast, shard: ShardKey, source: 
  * Reads a partition's progress. For each source entity with dead letters, it reports the oldest, which blocks the rest.
  */
 async function readPartition(db: Holdfast, shard: ShardKey, source: string, partitions: number) {
-  const { offset, deadLetters, missed } = await readPartitionState(db, shard, source, partitions)
+  const { offset, deadLetters, missed, isStopped } = await readPartitionState(db, shard, source, partitions)
   const failures = []
   for (const { id, commits } of deadLetters) {
     for await (const { key: row, value } of db.scan<DeadLetterRow>({
@@ -104,5 +110,5 @@ async function readPartition(db: Holdfast, shard: ShardKey, source: string, part
       })
     }
   }
-  return { positions: offset.positions, deadLetters: failures, missed }
+  return { positions: offset.positions, deadLetters: failures, missed, isStopped }
 }
