@@ -77,6 +77,7 @@ export const LONGEST = [
   'test/app/runtime/erasure/places.slow.test.ts',
   'test/app/process/processes.slow.test.ts',
   'test/app/user-code/simulated-table.slow.test.ts',
+  'test/platform/console/forms.slow.test.ts',
   'test/cli/backup-process.slow.test.ts',
   'test/cli/dev-process.slow.test.ts',
   'test/app/runtime/workflows/restored-keys/table.slow.test.ts',
