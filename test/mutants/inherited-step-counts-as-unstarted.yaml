@@ -4,8 +4,8 @@ killedBy:
   test: test/app/runtime/load/task-backlog
   title: a forgotten step has an unknown outcome only if it may have started
 edits:
-  - file: src/app/runtime/drivers/runs/driver.ts
+  - file: src/app/runtime/drivers/runs/dispatched-tasks.ts
     text: |-
-      this.#mayBeDispatchedUpToMs = lastCommitAt
+      handover?.upToMs ?? lastCommitAt
     replacement: |-
-      this.#mayBeDispatchedUpToMs = 0
+      handover?.upToMs ?? 0

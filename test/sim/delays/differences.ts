@@ -14,8 +14,6 @@ export interface Comparison {
   readonly scenario: Scenario
   readonly calm: Outcome
   readonly disturbed: Outcome
-  /** Whether a shard of the disturbed cluster may have changed its owner. */
-  readonly hasMoved: boolean
 }
 
 type Difference =
@@ -44,12 +42,6 @@ const DIFFERENCES: Readonly<Record<string, Difference>> = {
     explains: ({ disturbed }) => disturbed.lackedWorker && hasGivenUp(disturbed),
   },
   'Children in a cleanup': { avoidedBy: 'Handlers and non-cancellable code run tasks in place of children.' },
-  'Unknown outcomes': {
-    hide: (outcome, { hasMoved }) => ({
-      ...outcome,
-      compensations: outcome.compensations.map((each) => (hasMoved ? each.replace(/ unknown$/, ' failed') : each)),
-    }),
-  },
 }
 
 /** The differences that the fixed seeds must meet, or their allowances would be untested. */

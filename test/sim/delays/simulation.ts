@@ -67,12 +67,11 @@ export async function simulateDelays(job: EntityJob): Promise<EntityOutcome> {
   const run = joinOutcomes(calm.run, disturbed.run)
   if (run.violation !== null) return { ...run, violation: `${run.violation}\nunder ${JSON.stringify(conditions)}` }
 
-  const hasMoved = conditions.holds.some(movesShards)
   const events: string[] = []
   const problems: string[] = []
   for (const [at, { scenario }] of starts.entries()) {
     const outcomes = { calm: calm.outcomes[at]!, disturbed: disturbed.outcomes[at]! }
-    const { fields, allowed } = compare({ scenario, ...outcomes, hasMoved })
+    const { fields, allowed } = compare({ scenario, ...outcomes })
     events.push('comparisons', `scenario: ${scenario.kind}`, `ended as ${outcomes.calm.status}`)
     events.push(...allowed.map((name) => `allowed: ${name}`))
     if (outcomes.calm.repairs > 0) events.push('runs repaired')
@@ -88,10 +87,6 @@ export async function simulateDelays(job: EntityJob): Promise<EntityOutcome> {
 }
 
 /** A pause makes the hosts release their shards and claim them again, like a takeover. */
-function movesShards({ hold, moveBefore, moveDuring }: Conditions['holds'][number]): boolean {
-  return hold === 'pause' || moveBefore !== undefined || moveDuring !== undefined
-}
-
 function randomConditions(random: SeededRandom): Conditions {
   const isSplit = random.chance(0.5)
   const disturbances = randomDisturbances(random, { isSplit })

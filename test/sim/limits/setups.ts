@@ -52,9 +52,8 @@ const RATES = [
 ]
 const DURATIONS_MS = [10, 200, 1_000, 3_000, 3_000, 10_000, 10_000, 20_000, 60_000]
 const SINGLE_CALLS = 6
-const SLOTS_DEFAULT = 100
-/** A workflow's limit decides when its run begins, but we observe when its task does. So that task never waits for a slot. */
-export const SLOTS_OF_WORKFLOW_TASK = 1_000
+/** The default `concurrencyPerHost` of what does the work: a task, or a workflow function. */
+const SLOTS_DEFAULT = { fn: 100, task: 100, 'inline step': 1_000, workflow: 1_000 }
 /** Virtual time is not free, so batches are cut until the ideal starts its last job within this time. */
 const LAST_START_MS_MAX = 180_000
 
@@ -97,7 +96,7 @@ function randomType(random: SeededRandom, limits: SetupLimit[]): JobType {
     if (!isShared) limits.push(randomLimit(random))
   }
   const concurrencyPerHost = random.chance(0.2) ? random.pick([1, 2, 3]) : undefined
-  const forms = ['fn', 'fn', 'task', ...(concurrencyPerHost ? [] : (['inline step', 'workflow'] as const))] as const
+  const forms = ['fn', 'fn', 'task', ...(concurrencyPerHost ? [] : (['inline step'] as const)), 'workflow'] as const
   return { limits: own, durationMs: random.pick(DURATIONS_MS), concurrencyPerHost, form: random.pick(forms) }
 }
 
@@ -141,8 +140,7 @@ function resourcesOf(
   type: number,
   tenant: number,
 ): Resource[] {
-  const { form, limits: own } = types[type]!
-  const { concurrencyPerHost = form === 'workflow' ? SLOTS_OF_WORKFLOW_TASK : SLOTS_DEFAULT } = types[type]!
+  const { form, concurrencyPerHost = SLOTS_DEFAULT[form], limits: own } = types[type]!
   const permits = own.map((index) => {
     const { rule, perKey } = limits[index]!
     return { id: `limit ${index}${perKey ? ` of tenant ${tenant}` : ''}`, ...rule }

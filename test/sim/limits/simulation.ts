@@ -20,21 +20,19 @@ import { simulate } from '../../../src/testing/index.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
 import { checkRenaming, checkSchedule, type Finding, type Observation, type ObservedStart } from './checks.js'
-import {
-  describeSetup,
-  type JobType,
-  kindOf,
-  randomSetup,
-  type Setup,
-  type SetupLimit,
-  SLOTS_OF_WORKFLOW_TASK,
-} from './setups.js'
+import { describeSetup, type JobType, kindOf, randomSetup, type Setup, type SetupLimit } from './setups.js'
 
 const ALWAYS_REQUIRED: readonly Finding['check'][] = ['exceeded', 'starved']
 const FINDINGS_SHOWN = 5
 /** With two hosts, the shards must have been spread before the first job arrives. */
 const WARM_UP_MS = 8_000
 const QUIET = { debug() {}, info() {}, warn() {}, error() {} }
+
+interface Observer {
+  /** A job with the limits of its workflow begins when that function is first called. Any other begins with its work. */
+  onFunctionCall(index: number): void
+  work(index: number): Promise<void>
+}
 
 export async function simulateLimits({ seed, keepEvents = 0 }: EntityJob): Promise<EntityOutcome> {
   const setup = randomSetup(new SeededRandom(seed).fork('limits'))
@@ -73,19 +71,25 @@ async function observe(setup: Setup, { seed, isRenamed }: { seed: number; isRena
   let originMs = 0
   let ended = 0
   const nowMs = () => clock.nowMs() - originMs
-  const workOn = (host: number) => async (index: number) => {
-    const job = setup.jobs[index]!
-    const start = { job, host, startMs: nowMs(), endMs: Number.POSITIVE_INFINITY }
-    starts.push(start)
-    await clock.sleep(job.durationMs)
-    start.endMs = nowMs()
-    ended++
-  }
+  const firstCallsMs = new Map<number, number>()
+  const observerOn = (host: number): Observer => ({
+    onFunctionCall: (index) => void firstCallsMs.getOrInsertComputed(index, nowMs),
+    async work(index) {
+      const job = setup.jobs[index]!
+      const start = { job, host, startMs: firstCallsMs.get(index) ?? nowMs(), endMs: Number.POSITIVE_INFINITY }
+      starts.push(start)
+      await clock.sleep(job.durationMs)
+      start.endMs = nowMs()
+      ended++
+    },
+  })
   const run = async () => {
     const limits = setup.limits.map((each, index) => limitOf(each, { index, isRenamed }))
     const { inlineWaitersMax } = setup
     for (let host = 0; host < setup.hosts; host++) {
-      const modules = setup.types.flatMap((type, index) => definitionsOf(`type-${index}`, type, limits, workOn(host)))
+      const modules = setup.types.flatMap((type, index) =>
+        definitionsOf(`type-${index}`, type, limits, observerOn(host)),
+      )
       await cluster.host({ name: 'limits', modules, limits: { inlineWaitersMax } })
     }
     const app = await cluster.app({ name: 'limits' })
@@ -111,7 +115,7 @@ function limitOf(
   return limit(name, { perKey, ...(perMs === undefined ? { concurrency: count } : { rate: { count, per: perMs } }) })
 }
 
-function definitionsOf(name: string, type: JobType, all: readonly Limit[], work: (index: number) => Promise<void>) {
+function definitionsOf(name: string, type: JobType, all: readonly Limit[], { work, onFunctionCall }: Observer) {
   const { concurrencyPerHost, form } = type
   const limited = type.limits.length === 0 ? {} : { limit: type.limits.map((index) => all[index]!) }
   const options = { ...limited, ...(concurrencyPerHost && { concurrencyPerHost }) }
@@ -119,8 +123,14 @@ function definitionsOf(name: string, type: JobType, all: readonly Limit[], work:
   if (form === 'fn') return [fn(name, { ...options, shards }, (_, index: number) => work(index))]
   if (form === 'inline step')
     return [workflow(name, { shards }, (ctx, index: number) => ctx.step('work', limited, () => work(index)))]
-  const taskOptions = form === 'task' ? options : { concurrencyPerHost: SLOTS_OF_WORKFLOW_TASK }
-  const step = task(`${name}-work`, taskOptions, (_, index: number) => work(index))
-  const runOptions = { shards, ...(form === 'workflow' && limited) }
-  return [step, workflow(name, runOptions, (ctx, index: number) => ctx.run(step, index))]
+  if (form === 'workflow') {
+    // The inline step keeps the function's slot, so that later functions have to wait for theirs.
+    const definition = workflow(name, { ...options, shards }, (ctx, index: number) => {
+      onFunctionCall(index)
+      return ctx.step('work', () => work(index))
+    })
+    return [definition]
+  }
+  const step = task(`${name}-work`, options, (_, index: number) => work(index))
+  return [step, workflow(name, { shards }, (ctx, index: number) => ctx.run(step, index))]
 }

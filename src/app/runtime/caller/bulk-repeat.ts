@@ -9,15 +9,13 @@
  */
 
 import { HoldfastError } from '../../../common/base/errors.js'
-import { INTERNAL_CALLER } from '../../model/entity/definition.js'
-import { decodeCommit } from '../../model/entity/log/commit.js'
 import { type MessagePosition, parseMessageId } from '../../model/entity/messages/message.js'
 import { isOrdered, limiterIdOf } from '../../model/limit/protocol.js'
 import type { RunFilter, RunSummary } from '../../model/workflow/api/run-types.js'
 import type { RunStatus } from '../../model/workflow/api/types.js'
 import { isJoiningQueue } from '../../model/workflow/state/permit-state.js'
-import type { RunState } from '../../model/workflow/state/run.js'
-import { rowsNewestFirst } from '../base/log.js'
+import type { FirstStart, RunState } from '../../model/workflow/state/run.js'
+import { firstStartOfRun } from '../storage/inspect/first-start.js'
 import { readRun, searchRuns, selectOpenRuns } from '../storage/inspect/runs.js'
 import { type BulkChange, forEachConcurrently, undefinedUnlessOutage } from './bulk-change.js'
 
@@ -31,8 +29,8 @@ interface Selection {
   readonly queues: Map<string, RunSummary[]>
 }
 
-/** How a run was started, before any operator has started it over. */
-interface FirstStart {
+/** The `FirstStart` of a run, in the form by which runs are sorted. */
+interface ParsedStart {
   readonly id: string
   readonly timeMs: number
   /** Set if a message has started the run. */
@@ -76,34 +74,28 @@ async function select(change: BulkChange, filter: EndedFilter): Promise<Selectio
   return selection
 }
 
-async function readFirstStarts(change: BulkChange, runs: readonly RunSummary[]): Promise<Map<string, FirstStart>> {
-  const starts = new Map<string, FirstStart>()
+async function readFirstStarts(change: BulkChange, runs: readonly RunSummary[]): Promise<Map<string, ParsedStart>> {
+  const starts = new Map<string, ParsedStart>()
+  const { db } = change.context
   await forEachConcurrently(runs, async ({ id, updatedAt }) => {
-    const start = await readFirstStart(change, id).catch(undefinedUnlessOutage)
-    starts.set(id, start ?? { id, timeMs: updatedAt })
+    const run = await maybeReadRun(change, id)
+    const start = run && (await firstStartOfRun(db, change.keyOf(id), run).catch(undefinedUnlessOutage))
+    starts.set(id, parseStart(id, start ?? { timeMs: updatedAt }))
   })
   return starts
 }
 
-/** A run's log is never trimmed, and continues when the run is started over. */
-async function readFirstStart(change: BulkChange, id: string): Promise<FirstStart | undefined> {
-  for await (const { rowType, bytes } of rowsNewestFirst(change.context.db, change.keyOf(id))) {
-    if (rowType !== 'commit') continue
-    const { cause, events, timeMs } = decodeCommit(bytes)
-    if (cause.kind !== 'call' || cause.call.name === 'startOver') continue
-    if (!events?.some(([name]) => name === 'started')) continue
-    if (cause.call.caller === INTERNAL_CALLER) return { id, timeMs }
-    const { type, id: senderId, ...position } = parseMessageId(cause.call.id)
-    return { id, timeMs, message: { sender: `${type}/${senderId}`, ...position } }
-  }
-  return undefined
+function parseStart(id: string, { timeMs, messageId }: FirstStart): ParsedStart {
+  if (messageId === undefined) return { id, timeMs }
+  const { type, id: senderId, ...position } = parseMessageId(messageId)
+  return { id, timeMs, message: { sender: `${type}/${senderId}`, ...position } }
 }
 
 /**
  * Sorts by time. But the starts of one entity race to their shards, so they then trade places among themselves, to stand in
  * the order in which they were sent.
  */
-function inStartOrder(starts: readonly FirstStart[]): string[] {
+function inStartOrder(starts: readonly ParsedStart[]): string[] {
   const byTime = starts.toSorted((a, b) => a.timeMs - b.timeMs)
   const bySender = new Map<string, (MessagePosition & { readonly id: string })[]>()
   for (const { id, message } of byTime) if (message) bySender.getOrInsert(message.sender, []).push({ id, ...message })

@@ -88,10 +88,7 @@ export class OutgoingHandovers {
       for (const action of waiting.splice(0)) action()
     }
     const cancel = this.#clock.setTimer(shard.phase === 'ended' ? 0 : LAST_BATCH_MS, notify)
-    // Stopping the ticks saves each entity's live state. Those rows must be in the batch that the next owner waits for.
-    shard.ticker.stop()
-    shard.commits.afterCommit(() => this.#clock.defer(notify))
-    shard.release()
+    shard.release(() => this.#clock.defer(notify))
   }
 }
 

@@ -3,7 +3,7 @@ import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { keys, shardNumber, suspensionRows } from '../../../../src/app/model/entity/rows.js'
 import { decode } from '../../../../src/app/model/entity/values/values.js'
 import { registryChange } from '../../../../src/app/runtime/routing/registry.js'
-import type { HoldfastError } from '../../../../src/client/index.js'
+import type { Duration, HoldfastError } from '../../../../src/client/index.js'
 import {
   type SimulatedAppOptions,
   type SimulatedCluster,
@@ -75,17 +75,17 @@ export interface Fixture {
 
 /** Runs a test on virtual time with hosts and a caller of the app 'test', then verifies all stored rows. */
 export async function scenario(
-  options: Pick<SimulatedAppOptions, 'modules' | 'limits'> & { readonly hosts?: number },
+  options: Pick<SimulatedAppOptions, 'modules' | 'limits'> & { readonly hosts?: number; readonly timeout?: Duration },
   body: (fixture: Fixture) => Promise<void>,
 ): Promise<void> {
-  const { hosts: count = 1, modules = [List], limits = {} } = options
+  const { hosts: count = 1, modules = [List], limits = {}, timeout = 600_000 } = options
   const cluster = simulate({ seed: 1, nodes: 1 })
   const run = async () => {
     const hosts: SimulatedHost[] = []
     while (hosts.length < count) hosts.push(await cluster.host({ name: 'test', modules, limits }))
     await body({ cluster, hosts, app: await cluster.app({ name: 'test', limits }) })
   }
-  await cluster.run(run, { timeout: 600_000 })
+  await cluster.run(run, { timeout })
   await cluster.verify()
 }
 

@@ -166,12 +166,11 @@ describe('a handler that reads its signal', () => {
   it.each([
     ['its timeout', { timeout: '1s' }],
     ['its heartbeat timeout', { heartbeatTimeout: '1s' }],
-  ] as const)('succeeds with a warning if it returns after %s', (_, limit) =>
-    withBank({ charge: { ...limit, maxAttempts: 5 }, before: aborted }, async ({ app, ledger, addWorker }) => {
-      const worker = await addWorker()
-      expect(await app.invoke('checkout')).toBe('receipt')
-      expect(ledger).toEqual(['charge'])
-      expect(worker.logs.join()).toContain('if it has stopped early, it must throw')
+  ] as const)('has timed out if it returns after %s', (_, limit) =>
+    withBank({ charge: { ...limit, maxAttempts: 1 }, before: aborted }, async ({ app, ledger, addWorker }) => {
+      await addWorker()
+      await expect(app.invoke('checkout')).rejects.toThrow(/timed out after 1000 ms|did not call ctx.progress/)
+      expect(ledger).toEqual(['charge', 'refund unknown'])
     }),
   )
 })

@@ -11,8 +11,10 @@ import {
   type WorkflowOptions,
   workflow,
 } from '../../../../src/app/index.js'
+import { shardNumber } from '../../../../src/app/model/entity/rows.js'
+import { rowsOldestFirst } from '../../../../src/app/runtime/base/log.js'
 import { genericLimiter } from '../../../../src/app/runtime/storage/inspect/limits.js'
-import { errorOf, type Fixture, scenario, suspend } from '../entities/fixtures.js'
+import { errorOf, type Fixture, scenario, setAppFormat, suspend, take } from '../entities/fixtures.js'
 import { one } from './fixtures.js'
 import { inOrder, range } from './ordered-fixtures.js'
 
@@ -58,7 +60,7 @@ class Deliveries {
   }
 
   run(body: (fixture: Fixture) => Promise<void>, hosts = 2): Promise<void> {
-    return scenario({ modules: [this.deliver, this.Sender], hosts }, (fixture) => {
+    return scenario({ modules: [this.deliver, this.Sender], hosts, timeout: '1h' }, (fixture) => {
       this.fixture = fixture
       return body(fixture)
     })
@@ -195,6 +197,37 @@ it('runs that were retried too early, and have failed again, still go first', ()
     expect(await t.list({ status: 'failed' }).retry()).toBe(20)
     await t.expectOrder()
   })
+})
+
+it.each([
+  ['began in format 10', 10, 10],
+  ['0.8.0 began, and that are retried after the upgrade', 9, 10],
+  ['0.8.0 began and retried', 9, 9],
+])('runs that %s keep their order although their first starts have left the log', (_, startFormat, retryFormat) => {
+  const t = new Deliveries()
+  return t.run(async ({ app, cluster }) => {
+    await setAppFormat(cluster, startFormat)
+    for (const n of range(0, 3)) await app.start(t.deliver, { key: 'a', n }, { id: `a${9 - n}` })
+    await t.settle()
+    await setAppFormat(cluster, retryFormat)
+    // A log is cut only at a snapshot, and only where it is ten minutes old.
+    for (const _ of range(0, 8))
+      await t
+        .list({ status: 'failed' })
+        .retry()
+        .then(() => t.settle())
+    for (const n of range(3, 6)) await app.start(t.deliver, { key: 'a', n }, { id: `a${9 - n}` })
+    await cluster.clock.sleep('11m')
+    expect(await t.list({ status: 'failed', limit: 3 }).retry()).toBe(3)
+    await t.settle()
+    const key = { shard: { app: 'test', type: 'deliver', number: shardNumber('a9', 4) }, id: 'a9' }
+    const [oldest] = await take(1, rowsOldestFirst(cluster.db, key))
+    expect(oldest!.revision).toBeGreaterThan(1)
+    t.service = 'up'
+    await t.list({ status: 'failed' }).retry()
+    await t.settle()
+    expect(t.orderOf('a')).toEqual(range(0, 6))
+  }, 1)
 })
 
 it('no run goes ahead of one that refuses its restart, but other queues go on', () => {

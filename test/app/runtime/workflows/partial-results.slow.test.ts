@@ -1,13 +1,14 @@
 /** A body that stops when its signal is aborted, and returns what it has so far instead of throwing. */
 import { describe, expect, it } from 'vitest'
 import { type Run, type StepOutcome, type TaskContext, task, workflow } from '../../../../src/app/index.js'
+import { setAppFormat } from '../entities/fixtures.js'
 import { PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 type Kind = 'a task' | 'an inline step'
 
 /** The first call returns 'partial' once it is aborted. `seen` gets whatever the workflow or its compensation is given. */
 function withImport(
-  { kind, isUndone = false }: { kind: Kind; isUndone?: boolean },
+  { kind, isUndone = false, format = 10 }: { kind: Kind; isUndone?: boolean; format?: number },
   body: (scenario: Scenario, run: Run<unknown, never>, seen: unknown[]) => Promise<void>,
 ) {
   const seen: unknown[] = []
@@ -29,7 +30,9 @@ function withImport(
     await ctx.step('report', () => void seen.push(rows))
   })
   const start = async (scenario: Scenario) => {
+    await setAppFormat(scenario.cluster, format)
     const run = await scenario.app.start(flow)
+    await setAppFormat(scenario.cluster, 10)
     await scenario.cluster.clock.sleep('2s')
     await body(scenario, run, seen)
   }
@@ -37,8 +40,15 @@ function withImport(
 }
 
 describe.each<Kind>(['a task', 'an inline step'])('the partial result of %s', (kind) => {
-  it('counts after a timeout, and the run warns of that', () =>
+  it('does not count after a timeout, so the step is retried', () =>
     withImport({ kind }, async (_, run, seen) => {
+      await run.result()
+      expect(seen).toEqual(['complete'])
+      expect(await run.history()).toContainEqual(expect.objectContaining({ type: 'discarded', value: 'partial' }))
+    }))
+
+  it('counts after a timeout in a run that 0.8.0 began, which warns of that', () =>
+    withImport({ kind, format: 9 }, async (_, run, seen) => {
       await run.result()
       expect(seen).toEqual(['partial'])
       const warning = expect.stringMatching(/returned after its timeout.*must throw/)

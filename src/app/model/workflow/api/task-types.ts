@@ -24,8 +24,8 @@ export interface TaskContext {
   /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */
   readonly attempt: number
   /**
-   * Aborted when the result is no longer needed: on a timeout, a restart, host shutdown, or the end of the run. To stop
-   * early, throw, as `signal.throwIfAborted()` does. What a handler returns after its timeout counts as its result.
+   * Aborted when the result is no longer needed: on a timeout, a restart, host shutdown, or the end of the run. Once a
+   * handler has read it, what it returns after such an abort does not count, because it may have stopped early.
    */
   readonly signal: AbortSignal
   /** The store client of the host that runs this attempt. */
