@@ -30,6 +30,8 @@ export function loginRoutes(request: Request, context: FetchContext): Promise<Re
 }
 
 async function logIn(request: Request, { app, address }: FetchContext): Promise<Response> {
+  // Another tab may have logged in since this one showed the form. A new guest would replace that player for good.
+  if ((await db.get(sessionKey(tokenOf(request)))) !== undefined) return new Response(null, { status: 204 })
   const name = (await request.text()).trim()
   if (!NAME.test(name)) return new Response('Choose a name of 1 to 12 letters or digits.', { status: 400 })
   // Each guest is stored for a month, and takes a seat in the lobby.

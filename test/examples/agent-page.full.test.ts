@@ -1,10 +1,11 @@
 import { cpSync, readFileSync, realpathSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CliProcess } from '../cli/cli-process.js'
 import { root } from '../conventions/project.js'
 import { CHROMIUM, launchChromium } from '../support/chromium.js'
+import { doubleClick, expectOneSession, expectToFit, Outage, SCREENS } from '../support/page-checks.js'
 import { ProjectFolder } from '../support/project-folder.js'
 
 const LONG_WAIT = { timeout: 120_000 }
@@ -105,6 +106,8 @@ describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () 
     await screenshot('streaming')
   })
 
+  it('says that the model hangs', () => page.locator('#slow').waitFor())
+
   it('goes on after a kill -9 in mid-sentence, up to the approval', async () => {
     await page.click('#kill')
     await untilEvents(2)
@@ -159,5 +162,41 @@ describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () 
     await page.click('#decline')
     await page.locator('#send:enabled').waitFor()
     expect(events().slice(6)).toEqual(['refund'])
+  })
+
+  it.each(SCREENS)('asks and declines once for each double click on a $screen', async ({ screen, viewport }) => {
+    await page.setViewportSize(viewport)
+    await page.goto(`${url}/?user=${screen}@acme`)
+    await doubleClick(page.locator('#send'))
+    await page.locator('#decline').waitFor()
+    expect(await page.textContent('#error')).toBe('')
+    await expectToFit(page, 'agent')
+    await doubleClick(page.locator('#decline'))
+    await page.locator('#send:enabled').waitFor()
+    expect(await page.locator('li.user').count()).toBe(1)
+    expect(await page.textContent('#error')).toBe('')
+  })
+
+  it('logs two first tabs in one after the other', async () => {
+    const visitor = await browser.newContext()
+    onTestFinished(() => visitor.close())
+    await expectOneSession(visitor, url)
+  })
+
+  it('says that the server is down, and sends a question once when it is back', async () => {
+    const outage = await Outage.of(page)
+    await outage.begin()
+    await page.goto(`${url}/?user=patient@acme`)
+    await page.getByText('The server cannot be reached.').waitFor()
+    outage.end()
+    await page.locator('#send:enabled').waitFor()
+    await outage.begin()
+    await page.getByText('Connecting…').waitFor()
+    await page.fill('#text', 'Hello')
+    for (const _ of [1, 2]) await page.press('#text', 'Enter')
+    expect(await page.isDisabled('#send')).toBe(true)
+    outage.end()
+    await page.locator('li.assistant').waitFor()
+    expect(await page.locator('li.user').allTextContents()).toEqual(['Hello'])
   })
 })

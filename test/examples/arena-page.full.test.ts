@@ -1,9 +1,10 @@
 // The arena as a newcomer starts it. With HOLDFAST_SCREENSHOTS set to a folder, this also takes its pictures.
 import { join } from 'node:path'
 import type { Browser, BrowserContext } from 'playwright-core'
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CliProcess } from '../cli/cli-process.js'
 import { CHROMIUM, launchChromium } from '../support/chromium.js'
+import { doubleClick, expectToFit, Outage, SCREENS } from '../support/page-checks.js'
 import { ProjectFolder } from '../support/project-folder.js'
 import { ArenaTab, copyArena, LONG } from './arena-fixtures.js'
 
@@ -132,5 +133,43 @@ describe.skipIf(CHROMIUM === undefined)("the arena's page (needs Chromium)", () 
     await ann.logIn('Cy')
     await expect.poll(() => ann.page.locator('#online li').allTextContents(), LONG).toEqual(['Bob#2', 'Cy#3'])
     expect([...ann.errors, ...bob.errors]).toEqual([])
+  })
+
+  it.each(SCREENS)('acts once for each double click on a $screen', async ({ screen, viewport }) => {
+    const guest = await browser.newContext({ viewport })
+    onTestFinished(() => guest.close())
+    const { page } = await ArenaTab.open(guest, url)
+    const posts: string[] = []
+    page.on('request', (request) => request.method() === 'POST' && posts.push(new URL(request.url()).pathname))
+    await page.fill('#name', screen)
+    await doubleClick(page.locator('#enter'))
+    await page.locator('#play').waitFor()
+    await expectToFit(page, 'arena')
+    await doubleClick(page.locator('#logout'))
+    await page.locator('#login').waitFor()
+    expect(posts).toEqual(['/login', '/logout'])
+    await page.click('#enter')
+    await doubleClick(page.locator('#play'), () => page.hover('#cancel'))
+    await page.locator('#scores li').first().waitFor()
+    expect(await page.textContent('#error')).toBe('')
+  })
+
+  it("keeps the first tab's player if a second tab still shows the form", async () => {
+    const guest = await browser.newContext()
+    onTestFinished(() => guest.close())
+    const [first, second] = [await ArenaTab.open(guest, url), await ArenaTab.open(guest, url)]
+    await second.page.fill('#name', 'Second')
+    await first.logIn('First')
+    await second.page.click('#enter')
+    await second.page.getByText('Welcome, First').waitFor()
+  })
+
+  it('says that the server is down when the page loads', async () => {
+    const outage = await Outage.of(ann.page)
+    await outage.begin()
+    await ann.page.reload()
+    await ann.page.locator('#reconnecting').waitFor()
+    outage.end()
+    await ann.page.locator('#lobby').waitFor()
   })
 })

@@ -1,6 +1,6 @@
 // What the browser tests do to the page of every template.
 import { join } from 'node:path'
-import type { Locator, Page, WebSocketRoute } from 'playwright-core'
+import type { BrowserContext, Locator, Page, WebSocketRoute } from 'playwright-core'
 import { expect } from 'vitest'
 
 export const PHONE = { width: 390, height: 740 }
@@ -29,6 +29,24 @@ export async function expectToFit(page: Page, name: string): Promise<void> {
   const folder = process.env.HOLDFAST_SCREENSHOTS
   if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}-${width}.png`), fullPage: true })
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width)
+}
+
+/** Opens two tabs as a new visitor, and holds their logins until both have loaded. Only one may get a new cookie. */
+export async function expectOneSession(visitor: BrowserContext, url: string): Promise<void> {
+  const { promise: haveLoaded, resolve } = Promise.withResolvers<void>()
+  const cookies: (string | undefined)[] = []
+  await visitor.route('**/login', async (route) => {
+    const { cookie } = await route.request().allHeaders()
+    await haveLoaded
+    // The agent admits everybody under `holdfast dev`, so the cookie that counts is this one.
+    const response = await route.fetch()
+    await visitor.addCookies([{ name: 'answered', value: 'yes', url }])
+    await route.fulfill({ response })
+    cookies.push(cookie)
+  })
+  for (const page of [await visitor.newPage(), await visitor.newPage()]) await page.goto(url)
+  resolve()
+  await expect.poll(() => cookies).toEqual([undefined, expect.stringContaining('answered')])
 }
 
 /** A proxy whose server can go down. It then drops the page's sockets, and answers 502 to all but static files. */

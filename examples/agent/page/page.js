@@ -2,12 +2,33 @@
 import { connect } from '/-/client.js'
 
 const $ = (id) => document.getElementById(id)
-const login = await fetch(`/login${location.search}`, { method: 'POST' })
-const { user, message } = await login.json()
-if (!login.ok) {
-  showError({ message })
-  throw new Error(message)
+/** What the page says for the code of an error. */
+const PROBLEMS = {
+  BUSY: 'The agent is still answering. Please wait for it.',
+  NOT_WAITING: 'That has already been decided.',
+  PERMISSION_DENIED: 'Your session has ended. Please reload.',
+  DEADLINE_EXCEEDED: 'The server could not be reached, so that was not sent.',
+  OUTCOME_UNKNOWN: 'The connection was lost, so that may not have arrived.',
 }
+
+/** Tries until the server answers, and says meanwhile what is wrong. */
+async function logIn() {
+  for (;;) {
+    const { user, message, status } = await fetch(`/login${location.search}`, {
+      method: 'POST',
+      signal: AbortSignal.timeout(10_000),
+    })
+      .then(async (response) => ({ ...(await response.json()), status: response.status }))
+      .catch(() => ({}))
+    if (user) return user
+    const isRefused = status === 429
+    $('error').textContent = isRefused ? message : 'The server cannot be reached. Trying again…'
+    await new Promise((resolve) => setTimeout(resolve, isRefused ? 60_000 : 2_000))
+  }
+}
+
+// Tabs take turns, or two first tabs would each get a cookie. Browsers have locks only under HTTPS and on localhost.
+const user = await (navigator.locks?.request('login', logIn) ?? logIn())
 const client = connect(`/${location.search}`, { timeout: '1m' })
 const conversation = client.entity('conversation', user)
 /** Under `npm start`, the page can play the staff too. A deployed agent ignores `?user=`, and would refuse the answer. */
@@ -16,6 +37,8 @@ const staff = connect('/?user=sam@staff', { timeout: '1m' })
 let chat = { turns: [], runId: '' }
 /** The tool call for which the open turn wants an approval. */
 let approval = null
+let isSending = false
+let slowTimer
 let following = new AbortController()
 /** The text that each step of the open turn has streamed. */
 const drafts = new Map()
@@ -46,6 +69,9 @@ function drawDraft() {
   const replies = turn.filter(({ role }) => role === 'assistant')
   $('draft').textContent = drafts.get(`reply ${replies.length}`) ?? ''
   $('draft').hidden = !chat.runId || approval !== null
+  clearTimeout(slowTimer)
+  $('slow').hidden = true
+  if (!$('draft').hidden) slowTimer = setTimeout(() => $('slow').removeAttribute('hidden'), 5_000)
 }
 
 function draw() {
@@ -61,7 +87,7 @@ function draw() {
   $('hint').hidden = messages.length > 0
   $('approval').hidden = approval === null
   $('question').textContent = approval && `The staff must approve ${describe(approval)}.`
-  $('send').disabled = chat.runId !== ''
+  $('send').disabled = isSending || chat.runId !== ''
   drawDraft()
 }
 
@@ -71,8 +97,8 @@ function answer(click, isApproved) {
   staff.getRun('turn', chat.runId).signal('approve', isApproved, { question: approval.id }).catch(showError)
 }
 
-function showError({ message }) {
-  $('error').textContent = message
+function showError({ code }) {
+  $('error').textContent = PROBLEMS[code] ?? 'That did not work. Please try again.'
 }
 
 client.onStatus((status) => {
@@ -86,12 +112,17 @@ conversation.watch('chat', (next) => {
   draw()
 })
 
-$('ask').onsubmit = (event) => {
+$('ask').onsubmit = async (event) => {
   event.preventDefault()
-  conversation.say($('text').value).then(() => $('ask').reset(), showError)
+  // The field keeps its text until the server has it.
+  isSending = $('text').readOnly = true
+  draw()
+  await conversation.say($('text').value).then(() => $('ask').reset(), showError)
+  isSending = $('text').readOnly = false
+  draw()
 }
 $('approve').onclick = (click) => answer(click, true)
 $('decline').onclick = (click) => answer(click, false)
-$('kill').onclick = () => fetch('/kill-host', { method: 'POST' })
+$('kill').onclick = (click) => click.detail < 2 && fetch('/kill-host', { method: 'POST' })
 const isDevelopment = (await fetch('/kill-host')).ok
 for (const id of ['kill', 'approve', 'decline']) $(id).hidden = !isDevelopment

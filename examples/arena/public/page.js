@@ -5,6 +5,9 @@ import { COLORS, Scene } from './scene.js'
 
 /** Live values come 20 times a second, so a gap this long means that the match is moving to another host. */
 const STALL_MS = 1_000
+/** What the page says for the code of a refusal. */
+const PROBLEMS = { ALREADY_PLAYING: 'You are already in a match.' }
+const UNREACHABLE = 'The server cannot be reached. Please try again.'
 
 const $ = (id) => document.getElementById(id)
 const client = connect('/')
@@ -77,7 +80,7 @@ function drawFrame(frameMs) {
   $('lobby').hidden = isRefused || seat === null || Boolean(board)
   $('match').hidden = !board
   const isStalled = board?.phase === 'playing' && frameMs - scene.updatedMs > STALL_MS
-  $('reconnecting').hidden = !isStalled && !(client.status === 'connecting' && seat !== null)
+  $('reconnecting').hidden = !isStalled && client.status !== 'connecting'
   if (seat?.queue) {
     const { players, seats, startsAtMs } = seat.queue
     $('queue').textContent = `${players} of ${seats} players. Bots fill in after ${secondsUntil(startsAtMs)} s.`
@@ -110,14 +113,18 @@ function onError(error) {
   if (!['UNAUTHENTICATED', 'UNAVAILABLE', 'NOT_FOUND'].includes(error.code)) showError(error)
 }
 
-function showError({ message }) {
-  $('error').textContent = message
+function showError({ code, isRejection }) {
+  showProblem(PROBLEMS[code] ?? (isRejection ? 'That did not work.' : UNREACHABLE))
+}
+
+function showProblem(text) {
+  $('error').textContent = text
   setTimeout(() => $('error').replaceChildren(), 5_000)
 }
 
 async function changeLogin(path, body) {
-  const response = await fetch(path, { method: 'POST', body })
-  if (!response.ok) throw new Error(await response.text())
+  const response = await fetch(path, { method: 'POST', body, signal: AbortSignal.timeout(15_000) })
+  if (!response.ok) return showProblem(response.status < 500 ? await response.text() : UNREACHABLE)
   // A socket keeps the cookie with which it was opened.
   client.reconnect()
 }
@@ -127,9 +134,19 @@ function play() {
   lobby.play().catch(showError)
 }
 
-$('login').onsubmit = (event) => {
+/** The second click of a double click would hit whatever has taken the button's place, such as Cancel after Play. */
+function ignoreSecondClick(click) {
+  if (click.detail < 2 || !click.target.matches('button')) return
+  click.preventDefault()
+  click.stopPropagation()
+}
+
+addEventListener('click', ignoreSecondClick, { capture: true })
+$('login').onsubmit = async (event) => {
   event.preventDefault()
-  changeLogin('/login', $('name').value).catch(showError)
+  $('enter').disabled = true
+  await changeLogin('/login', $('name').value).catch(showError)
+  $('enter').disabled = false
 }
 $('logout').onclick = () => changeLogin('/logout').catch(showError)
 $('play').onclick = play

@@ -1,7 +1,12 @@
 import { connect } from '/-/client.js'
 
 const $ = (id) => document.getElementById(id)
-const clicks = connect('/').entity('counter', 'clicks')
+const client = connect('/')
+const clicks = client.entity('counter', 'clicks')
+
+client.onStatus((status) => {
+  $('error').textContent = status === 'connected' ? '' : 'Connecting…'
+})
 
 clicks.watch('count', (count) => {
   $('count').textContent = count
@@ -9,6 +14,6 @@ clicks.watch('count', (count) => {
 })
 
 $('add').onclick = () =>
-  clicks.add(1).catch(({ message }) => {
-    $('error').textContent = message
+  clicks.add(1).catch(({ mayHaveBeenApplied }) => {
+    $('error').textContent = mayHaveBeenApplied ? 'That click may not have counted.' : 'That click has not counted.'
   })

@@ -18,7 +18,6 @@ let drawn = ''
 /** The cursors that have led to this page of the log, and that of the next page. */
 let cursors = []
 let nextCursor = null
-let isActing = false
 
 async function api(path, args) {
   const headers = { authorization: `Bearer ${key}`, 'content-type': 'application/json' }
@@ -91,6 +90,7 @@ function button(textContent, action) {
 
 /** Returns an event handler that runs the action, and then shows its effect or its error. */
 function handle(action) {
+  let isActing = false
   return async (event) => {
     event.preventDefault()
     // The second click of a double click can come before the answer, or after it, and then hit the button of another row.
@@ -127,7 +127,7 @@ $('login').onsubmit = handle(async () => {
   key = $('key').value
   sessionStorage.setItem('key', key)
 })
-$('add').onsubmit = handle(() => command('addEndpoint', $('url').value))
+$('add').onsubmit = handle(() => command('addEndpoint', $('url').value).then(() => $('add').reset()))
 $('publish').onclick = handle(async () => {
   for (const step of ['placed', 'paid', 'packed', 'shipped', 'arrived'])
     await command('publish', `order.${step}`, { order: 1042 })
