@@ -1,9 +1,10 @@
 // Uses the template chat in Chromium: first with its scripted model, and then with a provider's own package.
 import { randomUUID } from 'node:crypto'
 import type { Browser, BrowserContext } from 'playwright-core'
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { upTo } from '../app/runtime/entities/fixtures.js'
 import { CHROMIUM, launchChromium } from '../support/chromium.js'
+import { doubleClick, expectOneSession, expectToFit, Outage, SCREENS } from '../support/page-checks.js'
 import { Deployment } from './chat/deployment.js'
 import { API_KEY, type ModelCall, Provider, RETRY_AFTER_SECONDS } from './chat/provider.js'
 import { PATIENCE, Tab } from './chat/tab.js'
@@ -110,6 +111,67 @@ describe.runIf(CHROMIUM !== undefined)('the template chat (needs Chromium)', () 
       expect(await other.page.evaluate('hasMissedOutput')).toBe(true)
       expect(await other.page.getByRole('alert').textContent()).toBe('')
       await otherGuest.close()
+    })
+
+    it.each(SCREENS)('acts once for each double click on a $screen', async ({ viewport }) => {
+      const guest = await browser.newContext({ viewport })
+      onTestFinished(() => guest.close())
+      const calls: string[] = []
+      const other = await Tab.open(guest, deployment.url, async (page) =>
+        page.on('websocket', (socket) =>
+          socket.on('framesent', ({ payload }) =>
+            calls.push(...(String(payload).match(/(?<=")(ask|regenerate|stop|approve)(?=")/g) ?? [])),
+          ),
+        ),
+      )
+      const press = (name: string) => doubleClick(other.page.getByRole('button', { name, exact: true }))
+      await press('What is the weather in Oslo?')
+      await other.finalAnswer()
+      await press('Regenerate')
+      await other.field.fill('An email')
+      await press('Send')
+      await other.sees('Needs your approval')
+      await expectToFit(other.page, 'chat')
+      await press('Deny')
+      await other.finalAnswer()
+      await other.ask('Another email')
+      await other.sees('Needs your approval')
+      await press('Stop')
+      await other.finalAnswer()
+      expect(calls).toEqual(['ask', 'regenerate', 'ask', 'approve', 'ask', 'stop'])
+      expect(await other.page.getByRole('alert').textContent()).toBe('')
+    })
+
+    it('gives two first tabs one session', async () => {
+      const guest = await browser.newContext()
+      onTestFinished(() => guest.close())
+      await expectOneSession(guest, deployment.url)
+    })
+
+    it('says that the server is down, and gives back a question although another chat has been opened', async () => {
+      const guest = await browser.newContext()
+      onTestFinished(() => guest.close())
+      let outage!: Outage
+      const other = await Tab.open(guest, deployment.url, async (page) => {
+        await page.clock.install()
+        outage = await Outage.of(page)
+        await outage.begin()
+      })
+      await other.sees('The server cannot be reached.')
+      await other.screenshot('chat-down')
+      outage.end()
+      await other.click('What is the weather in Oslo?')
+      await other.finalAnswer()
+      await outage.begin()
+      await other.sees('Waiting for the server…')
+      await other.ask('Is anybody there?')
+      await other.click('New chat')
+      await other.page.locator('article').first().waitFor({ state: 'detached' })
+      await other.sees('Waiting for the server…')
+      await other.page.clock.fastForward('01:01')
+      await other.sees('so that was not sent')
+      await other.screenshot('chat-unsent')
+      expect(await other.field.inputValue()).toBe('Is anybody there?')
     })
 
     it("keeps a user's conversations apart, and lists the latest first", async () => {
@@ -230,13 +292,30 @@ describe.runIf(CHROMIUM !== undefined)('the template chat (needs Chromium)', () 
       expect(text).toBe(lastCall('outage unnoticed').text)
     })
 
-    it('waits for as long as a 429 asks, and says so', async () => {
-      await tab.ask('throttle')
-      await tab.sees('The model is at its limit.')
-      expect(await tab.finalAnswer()).toEqual(completedWith(lastCall('throttle')))
-      const [refused, served] = provider.callsFor('throttle')
-      expect(served!.startedMs - refused!.startedMs).toBeGreaterThan(1_000 * RETRY_AFTER_SECONDS - 100)
+    it('says that the provider hangs', async () => {
+      await tab.ask('hang and say so')
+      await tab.sees('The model is slow to answer.')
+      await tab.screenshot('chat-slow')
+      await tab.finalAnswer()
     })
+
+    it('says that the provider has answered nothing, and takes the next question', async () => {
+      await tab.ask('nothing')
+      await tab.sees('The model has answered nothing.')
+      await tab.ask('and now?')
+      expect(await tab.finalAnswer()).toEqual(completedWith(lastCall('and now?')))
+    })
+
+    it.each(['throttle', 'date', 'milliseconds'])(
+      'waits for as long as a 429 asks, and says so: %s',
+      async (question) => {
+        await tab.ask(question)
+        await tab.sees('The model is at its limit.')
+        expect(await tab.finalAnswer()).toEqual(completedWith(lastCall(question)))
+        const [refused, served] = provider.callsFor(question)
+        expect(served!.startedMs - refused!.startedMs).toBeGreaterThan(1_000 * RETRY_AFTER_SECONDS - 100)
+      },
+    )
 
     it.each([
       { when: 'every attempt fails', question: 'outage', status: 'failed', calls: 3 },

@@ -117,8 +117,14 @@ function withoutTransforms(inputSchema: FlexibleSchema) {
 
 /** Tells Holdfast when to try again: as the provider asks, never, or after the usual backoff. */
 function toStepError(error: unknown): unknown {
-  const seconds = APICallError.isInstance(error) ? Number(error.responseHeaders?.['retry-after']) : Number.NaN
-  if (seconds > 0) return new RetryAfter(Math.ceil(1_000 * seconds), 'the provider has asked for a pause')
+  const pauseMs = APICallError.isInstance(error) ? pauseMsOf(error.responseHeaders) : 0
+  if (pauseMs > 0) return new RetryAfter(Math.ceil(pauseMs), 'the provider has asked for a pause')
   const isFinal = (APICallError.isInstance(error) || StreamProviderError.isInstance(error)) && !error.isRetryable
   return isFinal ? new NonRetryableError(error.message, { cause: error }) : error
+}
+
+/** `Retry-After` has seconds or a date, and some providers send milliseconds instead. Without either, this is NaN. */
+function pauseMsOf({ 'retry-after-ms': ms, 'retry-after': after = '' }: Record<string, string> = {}): number {
+  if (Number(ms) > 0) return Number(ms)
+  return Number.isNaN(Number(after)) ? Date.parse(after) - Date.now() : 1_000 * Number(after)
 }

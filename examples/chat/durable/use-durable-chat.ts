@@ -24,7 +24,7 @@ interface Options {
     output(options: { signal?: AbortSignal }): AsyncIterable<RemoteOutputEvent>
     signal(name: 'approve', approved: boolean, options: { question: string }): Promise<void>
   }
-  /** `unsent` is the text of a question that the server has not accepted. */
+  /** `unsent` is the text of a question that the server has not accepted. That can come after an unmount. */
   onError(error: unknown, unsent?: string): void
 }
 
@@ -60,7 +60,9 @@ export function useDurableChat({ stored, entity, getRun, onError }: Options) {
       if (trigger === 'regenerate-message') return follow(await entity.regenerate(id), abortSignal)
       const text = parts.map((part) => (part.type === 'text' ? part.text : '')).join('')
       const turn = await entity.ask(id, text).catch((cause) => {
-        throw new UnsentError(text, cause)
+        // `useChat` reports no error once its component has gone, as when the user has opened another conversation.
+        onError(cause, text)
+        throw new UnsentError()
       })
       return follow(turn, abortSignal)
     },
@@ -69,7 +71,7 @@ export function useDurableChat({ stored, entity, getRun, onError }: Options) {
 
   const { messages, status, setMessages, resumeStream, sendMessage, regenerate } = useChat<ChatMessage>({
     transport,
-    onError: (error) => (error instanceof UnsentError ? onError(error.cause, error.text) : onError(error)),
+    onError: (error) => error instanceof UnsentError || onError(error),
   })
   const isStreaming = status === 'submitted' || status === 'streaming'
 
@@ -97,11 +99,5 @@ export function useDurableChat({ stored, entity, getRun, onError }: Options) {
   }
 }
 
-class UnsentError extends Error {
-  readonly text: string
-
-  constructor(text: string, cause: unknown) {
-    super('the server has not accepted the question', { cause })
-    this.text = text
-  }
-}
+/** Ends a request whose error has been reported. */
+class UnsentError extends Error {}

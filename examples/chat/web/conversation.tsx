@@ -1,6 +1,6 @@
 import { ClientError } from 'holdfast/browser'
 import { useView } from 'holdfast/react'
-import { type Dispatch, type KeyboardEvent, type SetStateAction, useState } from 'react'
+import { type Dispatch, type KeyboardEvent, type SetStateAction, useSyncExternalStore } from 'react'
 import { hasApprovedCall } from '../durable/stream.js'
 import { useDurableChat } from '../durable/use-durable-chat.js'
 import { client } from './client.js'
@@ -17,6 +17,7 @@ const PROBLEMS: Record<string, string> = {
   HAS_APPROVED_CALL: 'An answer cannot be regenerated once you have approved one of its actions.',
   INVALID_ARGUMENT: 'The question or the address of this page is not valid.',
   NOT_WAITING: 'That has already been decided.',
+  DEADLINE_EXCEEDED: 'The server could not be reached, so that was not sent.',
   OUTCOME_UNKNOWN: 'The connection was lost, so that may not have arrived.',
 }
 
@@ -31,10 +32,12 @@ interface Props {
   readonly id: string
   readonly draft: string
   readonly setDraft: Dispatch<SetStateAction<string>>
+  readonly problem: string
+  readonly setProblem: (problem: string) => void
 }
 
-export function Conversation({ id, draft, setDraft }: Props) {
-  const [problem, setProblem] = useState('')
+export function Conversation({ id, draft, setDraft, problem, setProblem }: Props) {
+  const isConnecting = useSyncExternalStore(client.onStatus, () => client.status === 'connecting')
   const entity = client.entity('chat', id)
   const view = useView(entity, 'page')
   const isNew = view.error?.code === 'NOT_FOUND'
@@ -50,7 +53,8 @@ export function Conversation({ id, draft, setDraft }: Props) {
     },
   })
   const isReady = stored !== undefined && !isBusy
-  const viewProblem = view.error ? problemOf(view.error) : view.value && view.isStale && 'Reconnecting…'
+  const viewProblem = view.error && !isNew && problemOf(view.error)
+  const isWaiting = isConnecting || (!view.error && (view.value === undefined || view.isStale))
 
   function ask(text: string): void {
     setProblem('')
@@ -88,7 +92,12 @@ export function Conversation({ id, draft, setDraft }: Props) {
           )}
         </div>
       </div>
-      <p role="alert">{problem || (!isNew && viewProblem)}</p>
+      {isWaiting && (
+        <p role="status" className="waiting">
+          Waiting for the server…
+        </p>
+      )}
+      <p role="alert">{problem || viewProblem}</p>
       <form onSubmit={submit}>
         <textarea
           aria-label="Question"

@@ -1,6 +1,6 @@
 // The page: a list of conversations, and the one that the URL's fragment names.
 import { useView } from 'holdfast/react'
-import { StrictMode, useState, useSyncExternalStore } from 'react'
+import { StrictMode, useEffect, useState, useSyncExternalStore } from 'react'
 import { createRoot } from 'react-dom/client'
 import { client, user } from './client.js'
 import { Conversation } from './conversation.js'
@@ -22,6 +22,9 @@ function App() {
   const { value } = useView(chats, 'mine')
   // The draft outlives its conversation, so a question that a full one has refused can be asked in a new one.
   const [draft, setDraft] = useState('')
+  // So does a problem: a question can fail after the user has opened another conversation.
+  const [problem, setProblem] = useState('')
+  useEffect(() => onHashChange(() => setProblem('')), [])
   return (
     <>
       <nav aria-label="Conversations">
@@ -40,7 +43,14 @@ function App() {
           </button>
         )}
       </nav>
-      <Conversation key={chatId} id={chatId} draft={draft} setDraft={setDraft} />
+      <Conversation
+        key={chatId}
+        id={chatId}
+        draft={draft}
+        setDraft={setDraft}
+        problem={problem}
+        setProblem={setProblem}
+      />
     </>
   )
 }

@@ -8,6 +8,8 @@ type ToolPart = ToolUIPart | DynamicToolUIPart
 const NOTES: Partial<Record<AnswerStatus, string>> = {
   // Every model call is queued for a moment, so the style sheet shows this note only after a delay.
   queued: 'Many answers are being written. Yours is waiting for its turn.',
+  // This one too appears after a delay, which begins again with each word.
+  streaming: 'The model is slow to answer. You can wait, or stop it.',
   throttled: 'The model is at its limit. Your answer will start shortly.',
   retrying: 'The model has failed. Trying again…',
   truncated: 'This answer was cut short.',
@@ -25,18 +27,28 @@ const TOOL_STATES: Record<ToolPart['state'], string> = {
   'output-error': 'Failed',
 }
 
+function noteOf({ metadata, parts }: ChatMessage): string | undefined {
+  const status = metadata?.status
+  const isEmpty = !parts.some((part) => isToolUIPart(part) || (part.type === 'text' && part.text.trim() !== ''))
+  if (status === 'completed' && isEmpty) return 'The model has answered nothing.'
+  // While a tool runs or waits for an approval, the model is not to blame.
+  const awaitsTool = parts.some((part) => isToolUIPart(part) && /^(input-available|approval-)/.test(part.state))
+  if (status === 'streaming' && awaitsTool) return undefined
+  return status && NOTES[status]
+}
+
 export function Message({ message, onDecision }: { message: ChatMessage; onDecision: OnDecision }) {
   const status = message.metadata?.status
-  const note = status && NOTES[status]
+  const note = noteOf(message)
   const parts = message.parts.map((part, index) => {
     const key = `${part.type}-${index}`
-    if (part.type === 'text') return <p key={key}>{part.text}</p>
+    if (part.type === 'text') return part.text.trim() !== '' && <p key={key}>{part.text}</p>
     return isToolUIPart(part) && <ToolCall key={key} part={part} onDecision={onDecision} />
   })
   return (
     <article className={message.role} data-status={status}>
       {parts}
-      {note && <output>{note}</output>}
+      {note && <output key={`${status} ${JSON.stringify(message.parts).length}`}>{note}</output>}
     </article>
   )
 }

@@ -54,14 +54,14 @@ export class ModelCall {
     this.response.write(`event: ${type}\ndata: ${JSON.stringify({ type, ...fields })}\n\n`)
   }
 
-  /** Begins the reply, with three words. */
-  async begin(): Promise<void> {
+  /** Begins the reply, with some words. */
+  async begin(words = 3): Promise<void> {
     this.response.writeHead(200, { 'content-type': 'text/event-stream' })
     this.send('message_start', {
       message: { id: `msg_${this.#number}`, role: 'assistant', usage: { input_tokens: 1 } },
     })
     this.send('content_block_start', { index: 0, content_block: { type: 'text', text: '' } })
-    for (let n = 0; n < 3; n++) await this.sendWord()
+    for (let n = 0; n < words; n++) await this.sendWord()
   }
 
   async sendWord(): Promise<void> {
@@ -117,6 +117,18 @@ const SCRIPTS: Readonly<Record<string, readonly Script[]>> = {
   overload: [overload, reply],
   outage: [overload],
   throttle: [(call) => call.refuse(429, 'rate_limit_error', { 'retry-after': RETRY_AFTER_SECONDS }), reply],
+  date: [
+    (call) =>
+      call.refuse(429, 'rate_limit_error', {
+        'retry-after': new Date(Date.now() + 1_000 * (RETRY_AFTER_SECONDS + 1)).toUTCString(),
+      }),
+    reply,
+  ],
+  milliseconds: [
+    (call) => call.refuse(429, 'rate_limit_error', { 'retry-after-ms': 1_000 * RETRY_AFTER_SECONDS }),
+    reply,
+  ],
+  nothing: [(call) => call.begin(0).then(() => call.end())],
   hang: [afterSomeWords(() => {}), reply],
   cut: [afterSomeWords((call) => call.response.end()), reply],
   reset: [afterSomeWords((call) => call.response.destroy()), reply],

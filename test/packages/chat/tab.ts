@@ -24,12 +24,14 @@ export class Tab {
     this.answer = page.locator('article.assistant:last-of-type')
   }
 
-  static async open(context: BrowserContext, url: string): Promise<Tab> {
+  /** `prepare` runs before the page is loaded. */
+  static async open(context: BrowserContext, url: string, prepare?: (page: Page) => Promise<unknown>): Promise<Tab> {
     const page = await context.newPage()
     page.setDefaultTimeout(PATIENCE.timeout)
     page.on('pageerror', (error) => Tab.errors.push(error))
     await page.exposeFunction('onAnswerText', (text: string) => void Tab.shownTexts.add(text))
     await page.addInitScript(WATCH_ANSWERS)
+    await prepare?.(page)
     await page.goto(url)
     return new Tab(page)
   }
