@@ -166,8 +166,11 @@ async function loadSell({ app }: Site) {
   const form = new FormData()
   form.set('title', 'Lamp')
   form.set('seconds', '60')
-  return (client: Client) =>
-    requests.run(new Headers(client.headers), module.sell as (form: FormData) => Promise<void>, form)
+  const sell = module.sell as (previous: string, form: FormData) => Promise<string | undefined>
+  return async (client: Client) => {
+    const problem = await requests.run(new Headers(client.headers), sell, '', form)
+    if (problem) throw new Error(problem)
+  }
 }
 
 /** Lets the user win an auction, and returns its path. */

@@ -1,3 +1,4 @@
+import { ActionForm } from '@/components/form'
 import { Auctions, MyBids } from '@/components/lists'
 import { preload, requireUser } from '@/lib/server'
 import { sell } from './actions'
@@ -8,7 +9,7 @@ export default async function Home() {
     <main>
       <Auctions preloaded={await preload.ending()} />
       <aside>
-        <form action={sell} className="panel">
+        <ActionForm label="Start the auction" action={sell} className="panel">
           <h2>Sell something</h2>
           <label>
             Title <input name="title" required maxLength={80} pattern=".*\S.*" placeholder="Brass desk lamp" />
@@ -16,8 +17,7 @@ export default async function Home() {
           <label>
             Duration in seconds <input name="seconds" type="number" required min={1} max={604_800} defaultValue={60} />
           </label>
-          <button type="submit">Start the auction</button>
-        </form>
+        </ActionForm>
         <MyBids preloaded={await preload.mine()} />
       </aside>
     </main>

@@ -1,9 +1,10 @@
 'use client'
 import type { ClientError } from 'holdfast/browser'
 import { useView } from 'holdfast/react'
-import { type ReactNode, useActionState } from 'react'
+import type { ReactNode } from 'react'
 import { client } from '@/lib/client'
 import type { Preload } from '@/lib/server'
+import { ActionForm } from './form'
 import { Cover, formatPrice, StatusBadge } from './lot'
 
 export function LiveAuction({ id, user, preloaded }: { id: string; user: string; preloaded: Preload<'auction'> }) {
@@ -69,16 +70,21 @@ export function LiveAuction({ id, user, preloaded }: { id: string; user: string;
 
 /** Sends a command, and shows why it has failed. Its effect arrives through the watched view. */
 function CommandForm(props: { label: string; send(form: FormData): Promise<unknown>; children: ReactNode }) {
-  const explain = (error: ClientError) => (error.isRejection ? String(error.details) : error.message)
-  const submit = (_: string, form: FormData) => props.send(form).then(() => '', explain)
-  const [problem, action, isPending] = useActionState(submit, '')
+  const action = (_: string, form: FormData) => props.send(form).then(() => '', problemOf)
   return (
-    <form action={action} className="stack">
+    <ActionForm label={props.label} action={action} className="stack">
       {props.children}
-      <button type="submit" disabled={isPending}>
-        {props.label}
-      </button>
-      {problem && <p role="alert">{problem}</p>}
-    </form>
+    </ActionForm>
   )
+}
+
+function problemOf({ code, message, details, mayHaveBeenApplied }: ClientError): string {
+  // The auction's own rejections have a sentence as their details.
+  if (typeof details === 'string') return details
+  // If an access rule throws a `RejectedError`, as the quota does, the denial's message is that code.
+  if (message === 'TOO_MANY_REQUESTS') return 'Too many payments have come from your network. Try again later.'
+  if (code === 'PERMISSION_DENIED') return 'Your session has ended. Please reload.'
+  return mayHaveBeenApplied
+    ? 'The connection was lost, so that may not have arrived.'
+    : 'That did not work. Please try again.'
 }

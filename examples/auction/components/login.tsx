@@ -15,14 +15,13 @@ export function LoginForm({ route, className, children }: { route: string; class
     setBusy(true)
     try {
       const response = await fetch(`/api/auth/${route}`, { method: 'POST', headers, body })
-      if (!response.ok) return setProblem((await response.json()).message)
-      // A new page has neither the socket nor the cached pages of the previous visitor.
-      location.assign('/')
+      // A new page has neither the socket nor the cached pages of the previous visitor. Until then, the form stays busy.
+      if (response.ok) return location.assign('/')
+      setProblem((await response.json()).message)
     } catch {
       setProblem('The site cannot be reached. Please try again.')
-    } finally {
-      setBusy(false)
     }
+    setBusy(false)
   }
 
   return (

@@ -2,10 +2,12 @@ import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
+import { choosePorts } from '../../../cli/dev/ports.js'
 import { createProject } from '../../../cli/new/project.js'
 import { TEMPLATES } from '../../../cli/new/templates.js'
 import { NGINX } from '../../app/http/nginx.js'
 import { ProductionFixture } from '../../deploy/production.js'
+import { doubleClick, expectToFit, SCREENS } from '../../support/page-checks.js'
 import { Project } from '../projects.js'
 import { deploySite } from './next-production.js'
 import { Site } from './site.js'
@@ -42,13 +44,13 @@ const formWith = (page: Page, button: string) =>
 const invitationOf = async (page: Page) => (await page.getByText('Invitation link').getAttribute('href'))!
 
 /** Founds the market `market`, or else uses the invitation at which the page is. */
-async function submitSignUp(page: Page, name: string, market?: string): Promise<void> {
+async function submitSignUp(page: Page, name: string, market?: string, press = click): Promise<void> {
   const form = formWith(page, 'Sign up')
   if (market !== undefined) await form.getByLabel('Market').fill(market)
   await form.getByLabel('Your name').fill(name)
   await form.getByLabel('E-mail').fill(emailOf(name))
   await form.getByLabel('Password').fill(PASSWORD)
-  await click(page, 'Sign up')
+  await press(page, 'Sign up')
 }
 
 async function signUp(page: Page, name: string, market?: string): Promise<Page> {
@@ -57,18 +59,18 @@ async function signUp(page: Page, name: string, market?: string): Promise<Page> 
   return page
 }
 
-async function submitLogIn(page: Page, name: string, password = PASSWORD): Promise<void> {
+async function submitLogIn(page: Page, name: string, password = PASSWORD, press = click): Promise<void> {
   const form = formWith(page, 'Log in')
   await form.getByLabel('E-mail').fill(emailOf(name))
   await form.getByLabel('Password').fill(password)
-  await click(page, 'Log in')
+  await press(page, 'Log in')
 }
 
 /** Goes from the home page to that of a new auction. */
-async function sell(page: Page, title: string, seconds: number): Promise<void> {
+async function sell(page: Page, title: string, seconds: number, press = click): Promise<void> {
   await page.getByLabel('Title').fill(title)
   await page.getByLabel('Duration').fill(String(seconds))
-  await click(page, 'Start the auction')
+  await press(page, 'Start the auction')
   await page.waitForURL('/auctions/*')
 }
 
@@ -85,9 +87,9 @@ async function scrollTo(page: Page, title: string): Promise<void> {
   await expect.poll(scrollAndLook, POLL).toContain(title)
 }
 
-async function bid(page: Page, dollars: number): Promise<void> {
+async function bid(page: Page, dollars: number, press = click): Promise<void> {
   await page.getByLabel('Your bid').fill(String(dollars))
-  await click(page, 'Place bid')
+  await press(page, 'Place bid')
 }
 
 async function maybeScreenshot(page: Page, name: string): Promise<void> {
@@ -149,6 +151,19 @@ export function nextSuite(): void {
       while (!isDone) expect(await (await page.request.get('/')).text()).toContain('<h3>Brass desk lamp</h3>')
       await changed
     })
+  })
+
+  it('says that the site is not available while its backend is down', async () => {
+    const site = new Site()
+    onTestFinished(() => site.stop())
+    const [page, backend] = await choosePorts({ nodes: 2, port: 0 })
+    site.origin = `http://127.0.0.1:${page!.port}`
+    const variables = { PORT: String(page!.port), HOLDFAST_URL: `http://127.0.0.1:${backend!.port}` }
+    // The tests above have built the site.
+    await site.launch(project, 'npx --no-install next start -H 127.0.0.1', /Ready in/, variables)
+    const visitor = await site.visit()
+    await textOf(visitor).toContain('The site is not available.')
+    await expectToFit(visitor, 'auction-down')
   })
 
   it('refuses a second host in a worker of Next.js', async () => {
@@ -317,6 +332,32 @@ function pageTests(site: Site): void {
     await textOf(eve).toMatch(/Eve\s+\$3/)
     await goHome(eve)
     await titlesOf(eve).toEqual(['Teapot'])
+  })
+
+  it.each(SCREENS)('acts once for each double click on a $screen', async ({ screen, viewport }) => {
+    const page = await site.visit()
+    await page.setViewportSize(viewport)
+    const posts: string[] = []
+    page.on('request', (request) => request.method() === 'POST' && posts.push(new URL(request.url()).pathname))
+    const press = (page: Page, name: string) => doubleClick(page.getByRole('button', { name, exact: true }))
+    await expectToFit(page, 'auction-login')
+    await submitSignUp(page, screen, screen, press)
+    await page.getByText('Live', { exact: true }).waitFor()
+    await expectToFit(page, 'auction-home')
+    await sell(page, 'Vase', 12, press)
+    await bid(page, 5, press)
+    await textOf(page).toContain('Your bid is the highest.')
+    await expectToFit(page, 'auction-lot')
+    await press(page, 'Pay')
+    await textOf(page).toContain('Paid')
+    expect(await page.locator('main [role=alert]').count()).toBe(0)
+    await press(page, 'Log out')
+    await submitLogIn(page, screen, PASSWORD, press)
+    await press(page, 'Delete my account')
+    await page.waitForURL('/login')
+    const routes = ['sign-up/email', 'sign-out', 'sign-in/email', 'delete-user'].map((route) => `/api/auth/${route}`)
+    expect(posts).toEqual(routes.toSpliced(1, 0, '/'))
+    await page.close()
   })
 
   it('has logged no error in a page, and no warning', () => {
