@@ -3,10 +3,9 @@ import { join } from 'node:path'
 import type { BrowserContext, Locator, Page, WebSocketRoute } from 'playwright-core'
 import { expect } from 'vitest'
 
-export const PHONE = { width: 390, height: 740 }
 export const SCREENS = [
   { screen: 'desktop', viewport: { width: 1_100, height: 900 } },
-  { screen: 'phone', viewport: PHONE },
+  { screen: 'phone', viewport: { width: 390, height: 740 } },
 ]
 
 /** Clicks several times in one place, whatever appears there meanwhile. `between` runs before each further click. */
