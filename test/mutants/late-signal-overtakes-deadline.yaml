@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/reducers/deadlines.ts
     text: |-
-      (spec.notBefore ?? dueTimeOf(spec, startedAt ?? updatedAt))
+      : deadlineOfWait(step)
     replacement: |-
-      nowMs
+      : nowMs

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/reducers/deadlines.ts
     text: |-
-      spec.ms === undefined ? updatedAt
+      spec.ms === undefined ? step.updatedAt
     replacement: |-
       spec.ms === undefined ? nowMs

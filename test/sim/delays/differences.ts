@@ -36,7 +36,7 @@ const DIFFERENCES: Readonly<Record<string, Difference>> = {
   Progress: {
     avoidedBy: 'Each message and cancel is tied to a point, and a cancel waits until earlier messages are read.',
   },
-  'Close calls': { avoidedBy: 'A late message is sent `LATE_MS` after its deadline.' },
+  'Close calls': { avoidedBy: 'A late message that could meet an ending is sent `LATE_MS` after its deadline.' },
   'Missed signals': { hide: hideMissedSignals },
   'Missing workers': {
     explains: ({ disturbed }) => disturbed.lackedWorker && hasGivenUp(disturbed),

@@ -2,7 +2,7 @@
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { randomGraph } from '../workflows/oracle.js'
 import type { GraphScenario } from './scenario.js'
-import { type Cue, lateCue, type Message } from './script.js'
+import { type Cue, JUST_LATE_MS, lateCue, type Message } from './script.js'
 
 export function randomGraphScenario(random: SeededRandom): GraphScenario {
   let program = randomGraph(random)
@@ -11,7 +11,7 @@ export function randomGraphScenario(random: SeededRandom): GraphScenario {
     if (type !== 'signal' || random.chance(0.2)) return []
     // A graph does not wait for a signal that no step needs, so even one that is sent in time may miss the run.
     const message: Message = { type: 'signal', name: `e${at}`, data: at, mayMissRun: true }
-    return [random.chance(0.4) ? { at: { type: 'start' }, actions: [message] } : lateCue({ type: 'start' }, message)]
+    return [random.chance(0.4) ? { at: { type: 'start' }, actions: [message] } : lateCue({ type: 'start' }, message, JUST_LATE_MS)]
   })
   return { kind: 'graph', workflow: 'graph', program, script }
 }

@@ -15,7 +15,7 @@ import {
 } from '../functions/programs.js'
 import { ABORT, type Ending, execute, NEVER_MS, type Plan, WAIT_FORMS, type WaitForm, waitNameOf } from './execute.js'
 import type { FunctionScenario } from './scenario.js'
-import { type Action, type Cue, LATE_MS, lateCue, type Message, type Point } from './script.js'
+import { type Action, type Cue, JUST_LATE_MS, LATE_MS, lateCue, type Message, type Point } from './script.js'
 
 /** How many waits with a deadline a program may have before its ending, because each takes many seconds. */
 const WAITS_MAX = 2
@@ -191,7 +191,7 @@ class Generator {
   }
 
   /** Answers a wait in time, late or never. */
-  #answerCues({ forms, program }: Plan, number: number): Cue[] {
+  #answerCues({ forms, program, ending }: Plan, number: number): Cue[] {
     const form = forms[number]!
     const name = waitNameOf(number)
     const type = form === 'condition with an update' ? 'update' : 'signal'
@@ -199,7 +199,8 @@ class Generator {
     const at: Point = { type: 'step begun', step: stepNameOf(forms, number), round: program.rounds - 1 }
     const answer = this.#random.pick(['in time', 'late', 'late', 'late', 'never'] as const)
     if (answer === 'never') return []
-    return [answer === 'late' ? lateCue(at, message) : { at, actions: [message] }]
+    const goesOn = ending !== 'return' && number < forms.length - 1 && this.#workflow === 'repairable'
+    return [answer === 'late' ? lateCue(at, message, goesOn ? JUST_LATE_MS : LATE_MS) : { at, actions: [message] }]
   }
 }
 

@@ -5,8 +5,10 @@
 
 /** The timeout of every wait that has one. It leaves a script enough time to notice the wait, and to answer it. */
 export const DEADLINE_MS = 8_000
-/** How long after a deadline a late message is sent. See "Close calls" in differences.ts. */
+/** How long after a deadline or a step a message is sent that must not meet the run's ending. See "Close calls" in differences.ts. */
 export const LATE_MS = 6_000
+/** The same for a deadline after which the function goes on. */
+export const JUST_LATE_MS = 300
 
 export interface Message {
   readonly type: 'signal' | 'update'
@@ -43,7 +45,7 @@ export interface Cue {
   readonly actions: readonly Action[]
 }
 
-/** Returns a cue that sends a message long after the deadline of a wait. */
-export function lateCue(at: Point, message: Message): Cue {
-  return { at, afterMs: DEADLINE_MS + LATE_MS, actions: [{ ...message, mayMissRun: true }] }
+/** Returns a cue that sends a message after the deadline of a wait. */
+export function lateCue(at: Point, message: Message, lateMs = LATE_MS): Cue {
+  return { at, afterMs: DEADLINE_MS + lateMs, actions: [{ ...message, mayMissRun: true }] }
 }

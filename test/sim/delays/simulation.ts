@@ -8,7 +8,7 @@
  *
  * The programs are the random functions and graphs of the other simulations, and the guides' recipes. A random function
  * is first rewritten so that its steps do not race each other. The script ties signals, updates and cancels to what the
- * run has reached: its start, a wait, a step's body, a queued task, or six seconds after a deadline. So a delay alone
+ * run has reached: its start, a wait, a step's body, a queued task, or a time after a deadline. So a delay alone
  * cannot change the right answer.
  */
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'

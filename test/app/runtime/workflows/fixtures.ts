@@ -2,10 +2,11 @@ import { entity, RejectedError, type Run, type RunDescription } from '../../../.
 import { TASK_BRAND } from '../../../../src/app/model/entity/definition.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { onlyTasks, type TaskDefinition } from '../../../../src/app/model/workflow/api/task.js'
+import { APP_FORMAT } from '../../../../src/common/base/library.js'
 import { toLeveledLogger } from '../../../../src/common/base/logger.js'
 import { silentLogger } from '../../../../src/common/base/ports.js'
 import { type SimulatedAppOptions, type SimulatedHost, simulate } from '../../../../src/testing/index.js'
-import { type Fixture, take } from '../entities/fixtures.js'
+import { type Fixture, setAppFormat, take } from '../entities/fixtures.js'
 
 export const Wallet = entity(
   'wallet',
@@ -51,6 +52,15 @@ export async function withHost(
 
 /** The options of a host that caches executions and retries faults. */
 export const PRODUCTION: Options = { checkReplay: false }
+
+/** Calls `start` while the app has this format, and then finalizes the upgrade. */
+export async function startIn<T>(format: number, { cluster }: Scenario, start: () => Promise<T>): Promise<T> {
+  if (format === APP_FORMAT) return start()
+  await setAppFormat(cluster, format)
+  const started = await start()
+  await setAppFormat(cluster, APP_FORMAT)
+  return started
+}
 
 /** Lists a run's steps as `name status`. */
 export async function stepsOf(run: Run<unknown, never>): Promise<string[]> {

@@ -16,15 +16,25 @@ const HANDLE_OPTIONS: readonly string[] = ['idempotencyKey', 'timeout', 'consist
 export function expectNoMisplacedKey(definition: EntityDefinition, name: string, args: readonly unknown[]): void {
   // The function's first parameter is the context.
   const declared = definition.commandSchemas.get(name)?.length ?? definition.commands.get(name)!.length - 1
-  const at = args.findLastIndex(isOptionsWithKey)
-  if (at === -1 || at < declared) return
+  const at = findUndeclared(args, declared, (value) => isOptions(value, HANDLE_OPTIONS) && 'idempotencyKey' in value)
+  if (at === undefined) return
   const problem = `argument ${at + 1} is an idempotency key, for which ${name} declares no parameter`
   const advice = `write withOptions({ idempotencyKey }).${name}(…), or declare the argument in schemas`
   throw new ValidationError(`the call of ${name}`, [{ path: [], message: `${problem}; ${advice}` }])
 }
 
-/** An object with other fields is data, which a rest parameter or one with a default may well take. */
-function isOptionsWithKey(value: unknown): boolean {
-  if (!isRecord(value) || !Object.hasOwn(value, 'idempotencyKey')) return false
-  return Object.keys(value).every((name) => HANDLE_OPTIONS.includes(name))
+/** Returns the index of the last argument that matches, unless it is among the first `declared`. */
+export function findUndeclared(
+  args: readonly unknown[],
+  declared: number,
+  matches: (value: unknown) => boolean,
+): number | undefined {
+  const at = args.findLastIndex(matches)
+  return at === -1 || at < declared ? undefined : at
+}
+
+/** An object with other fields than `names` is data, which a rest parameter or one with a default may well take. */
+export function isOptions(value: unknown, names: readonly string[]): value is object {
+  const given = isRecord(value) ? Object.keys(value) : []
+  return given.length > 0 && given.every((name) => names.includes(name))
 }

@@ -5,7 +5,7 @@ import { ValidationError } from '../../../../common/base/schema.js'
 import { expectId, expectName } from '../../entity/definition.js'
 import { hash } from '../../entity/rows.js'
 import { encode } from '../../entity/values/values.js'
-import { expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
+import { earlierParsesOf, expectActive, type RunContext, rejection, requireRun } from '../reducers/context.js'
 import { addressKey, addressOfWait, closedUpdateProblem } from '../reducers/inbox.js'
 import { digest } from '../state/digest.js'
 import type { ParsedMessage, SentMessage } from '../state/parsing.js'
@@ -43,7 +43,7 @@ export function queueSignal(ctx: RunContext, signal: Signal): void {
   expectReceiver(ctx, run, { name, question })
   const bytes = sizeInInbox(ctx, run, signal)
   ctx.emit('signalQueued', {
-    at: ctx.nowMs,
+    ...timesOf(ctx),
     name,
     value,
     bytes,
@@ -78,7 +78,7 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
     )
   const bytes = sizeInInbox(ctx, run, { ...update, isUpdate: true })
   ctx.emit('signalQueued', {
-    at: ctx.nowMs,
+    ...timesOf(ctx),
     name,
     value,
     bytes,
@@ -90,6 +90,11 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
     key,
   })
   return id
+}
+
+function timesOf(ctx: RunContext): { at: number; arrivedAt?: number } {
+  const { arrivedAt } = earlierParsesOf(ctx)
+  return { at: ctx.nowMs, ...(arrivedAt !== undefined && { arrivedAt }) }
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Keeps a signal from winning against a deadline that has long passed, however late the run gets to either (decision 0122).
+ * Keeps a signal that has arrived after a deadline from going before it, however late the run gets to either (decision 0122).
  *
  * There are three ways in which it otherwise could. The run's timer may not have fired, as in a paused app. The function may
  * be offered the signal before it ends. Or the function may reach a wait only after that wait's date.
@@ -7,18 +7,38 @@
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
 import type { StepSpec } from '../graphs/graph.js'
+import { keepsRulesOf09, type RunState } from '../state/run.js'
 import type { StepState } from '../state/step.js'
 
-/** A signal that comes at most this long after a deadline, or after the end of a step, may still go before that. */
-export const CLOSE_CALL_MS = 5_000
+/** A signal that meets the ending of a function may still go before an outcome that is at most this old. */
+const CLOSE_CALL_MS = 5_000
 
-/** Returns the time up to which signals may overtake the outcome of a step, if the function would end on that outcome. */
-export function offerLimitOf({ spec, startedAt, updatedAt }: StepState, nowMs: number): number {
-  const endedAt = spec.ms === undefined ? updatedAt : (spec.notBefore ?? dueTimeOf(spec, startedAt ?? updatedAt))
-  return Math.min(nowMs, endedAt + CLOSE_CALL_MS)
+/** Returns by how much a signal may miss a deadline. A run of 0.8.0 has that grace everywhere, and not just at its ending. */
+export function graceMsOf(run: RunState): number {
+  return keepsRulesOf09(run) ? 0 : CLOSE_CALL_MS
 }
 
-/** If the date of a wait has long passed, returns the time up to which signals still go before it. */
-export function pastDateLimitOf({ notBefore }: Pick<StepSpec, 'notBefore'>, nowMs: number): number | undefined {
-  return notBefore !== undefined && notBefore + CLOSE_CALL_MS < nowMs ? notBefore + CLOSE_CALL_MS : undefined
+/** Returns the deadline of a wait that has one. It may be before the wait has begun. */
+export function deadlineOfWait({ spec, startedAt, updatedAt }: StepState): number {
+  return spec.notBefore ?? dueTimeOf(spec, startedAt ?? updatedAt)
+}
+
+/**
+ * Returns the time up to which signals may overtake the outcome of a step, if the function would end on that outcome. A
+ * signal that has missed a deadline has not met the ending if that comes much later, and a prompt run would have rejected it.
+ */
+export function offerLimitOf(run: RunState, step: StepState, nowMs: number): number {
+  const endedAt = step.spec.ms === undefined ? step.updatedAt : deadlineOfWait(step)
+  if (nowMs <= endedAt + CLOSE_CALL_MS) return nowMs
+  return endedAt + (step.spec.ms === undefined ? CLOSE_CALL_MS : graceMsOf(run))
+}
+
+/** If the date of a wait has passed, returns the time up to which signals still go before it. */
+export function pastDateLimitOf(
+  run: RunState,
+  { notBefore }: Pick<StepSpec, 'notBefore'>,
+  nowMs: number,
+): number | undefined {
+  const limit = notBefore === undefined ? nowMs : notBefore + graceMsOf(run)
+  return limit < nowMs ? limit : undefined
 }

@@ -246,6 +246,8 @@ const BOOKKEEPING_EVENTS = [
   'intentChanged',
   'signalsOffered',
   'signalsInherited',
+  'signalsHeld',
+  'signalsReleased',
 ] as const
 
 /** The events that the history leaves out. */

@@ -1,7 +1,8 @@
-/** No signal or update overtakes what has happened over five seconds before it, however far its run is behind. */
+/** No signal or update overtakes a deadline or a result that has come before it, however far its run is behind. */
 import { describe, expect, it } from 'vitest'
 import { fn, graph, limit, type Run, task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { errorOf } from '../../entities/fixtures.js'
+import { startIn } from '../fixtures.js'
 import { commitsOf, DELAYS, type Delay, type Setup, withFlow } from './fixtures.js'
 
 type Handler = (ctx: WorkflowContext<unknown>, input: unknown) => Promise<unknown>
@@ -103,12 +104,6 @@ describe.each(DELAY_NAMES)('with %s', (name) => {
   })
 })
 
-it('an approval that comes two seconds late can still win', () =>
-  withFlow(WAITS['a timeout'], async (setup) => {
-    const { result } = await approve(setup, { delay: DELAYS['no worker'], afterMs: 12_000 })
-    expect(result).toBe('approved')
-  }))
-
 it('a late approval loses after a takeover', () => {
   const delay: Delay = async (setup) => {
     const resume = await DELAYS['a pause'](setup)
@@ -146,25 +141,24 @@ describe('a signal that comes just too late', () => {
     return items
   }
 
-  async function addTwice(setup: Setup): Promise<Run> {
-    const { app, cluster } = setup
-    const run = await app.start('flow')
-    await cluster.clock.sleep('1s')
-    const release = await DELAYS['no worker'](setup)
-    await cluster.clock.sleep('11s')
-    await run.signal('add', 'close call')
-    await cluster.clock.sleep('40s')
-    await run.signal('add', 'late')
-    await release()
-    await cluster.clock.sleep('5s')
-    return run
-  }
-
-  it('takes no later one along', () =>
+  it.each([
+    ['is read if it meets the ending', 10, 0, ['close call', 'later']],
+    ['stays unread if the run ends much later', 10, 40_000, []],
+    ['takes no later one along in a run of format 9', 9, 40_000, ['close call']],
+  ])('%s', (_, format, delayMs, expected) =>
     withFlow(collect, async (setup) => {
-      const run = await addTwice(setup)
-      expect(await run.result()).toEqual(['close call'])
-    }))
+      const { app, cluster } = setup
+      const run = await startIn(format, setup, () => app.start('flow'))
+      await cluster.clock.sleep('1s')
+      const release = await DELAYS['no worker'](setup)
+      await cluster.clock.sleep((await run.describe()).startedAt + 11_000 - app.nowMs())
+      await run.signal('add', 'close call')
+      await cluster.clock.sleep(delayMs)
+      await run.signal('add', 'later')
+      await release()
+      expect(await run.result()).toEqual(expected)
+    }),
+  )
 })
 
 it('a wait for a past date takes no late signal after a deploy has added a handler', () => {
