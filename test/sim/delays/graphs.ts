@@ -11,7 +11,11 @@ export function randomGraphScenario(random: SeededRandom): GraphScenario {
     if (type !== 'signal' || random.chance(0.2)) return []
     // A graph does not wait for a signal that no step needs, so even one that is sent in time may miss the run.
     const message: Message = { type: 'signal', name: `e${at}`, data: at, mayMissRun: true }
-    return [random.chance(0.4) ? { at: { type: 'start' }, actions: [message] } : lateCue({ type: 'start' }, message, JUST_LATE_MS)]
+    return [
+      random.chance(0.4)
+        ? { at: { type: 'start' }, actions: [message] }
+        : lateCue({ type: 'start' }, message, JUST_LATE_MS),
+    ]
   })
   return { kind: 'graph', workflow: 'graph', program, script }
 }

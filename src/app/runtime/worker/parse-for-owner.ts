@@ -42,11 +42,11 @@ export async function buildForOwner(
     deploy,
   }: { readonly ports: AppPorts; readonly values: RunValues; readonly deploy: Deploy | undefined },
   { type, id, task, code }: { type: string; id: string; task: string; code: WorkflowDefinition },
-  { input, child, messages }: StartToBuild,
+  { input, isParsed, child, messages }: StartToBuild,
 ): Promise<BuiltByWorker> {
   const build = (value: unknown) =>
     callSchema(ports, { type, id, task }, () => {
-      const { graph, summarizeInput } = buildWith(code, value)
+      const { graph, summarizeInput } = buildWith(code, value, { isParsed })
       const { hash, droppedFields } = summarizeInput()
       return { graph: graphWithDeploy(graph, deploy), inputHash: hash, ...(droppedFields && { droppedFields }) }
     })

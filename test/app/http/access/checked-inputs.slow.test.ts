@@ -1,7 +1,8 @@
-// A run stores its input as it was sent. No later schema may make more of it than the access rule has seen.
+// No later schema may make more of an input than the access rule has seen.
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { type AccessRule, expose, graph, type RunningApp, workflow } from '../../../../src/app/index.js'
+import { keys } from '../../../../src/app/model/entity/rows.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
 import { openApp, post } from '../fixtures.js'
 
@@ -40,6 +41,12 @@ class Shop {
 
   get run() {
     return this.host.getRun('payout', 'a')
+  }
+
+  /** Call it before the first deploy. The runs of such an app store their inputs as they were sent. */
+  async keepFormat9(): Promise<this> {
+    await cluster.db.put(keys.format(this.#name), 9, { codec: 'msgpack' })
+    return this
   }
 
   async deploy(module: object): Promise<void> {
@@ -92,24 +99,31 @@ const PLACES: Record<string, (shop: Shop, input: object, later: z.ZodType) => Pr
   },
 }
 
-describe.each(Object.entries(PLACES))('%s', (_, isRefused) => {
+describe.each(Object.entries(PLACES))('%s', (place, isRefused) => {
+  const isFirstParse = place === 'a start on a newer host'
+  const shopThatParses = async () => (isFirstParse ? new Shop() : new Shop().keepFormat9())
+
   it('does not get a field that was hidden from the rule', async () => {
-    expect(await isRefused(new Shop(), { cents: 1, bonus: 1_000 }, WithBonus)).toBe(true)
+    expect(await isRefused(await shopThatParses(), { cents: 1, bonus: 1_000 }, WithBonus)).toBe(true)
   })
 
   it('does not get a field that the gateway has dropped, although no rule has read the input', async () => {
-    expect(await isRefused(new Shop('everybody'), { cents: 1, bonus: 1_000 }, WithBonus)).toBe(true)
+    const shop = new Shop('everybody')
+    expect(await isRefused(shop, { cents: 1, bonus: 1_000 }, WithBonus)).toBe(isFirstParse)
+    if (isFirstParse) return
+    await shop.run.signal('go')
+    expect(await shop.run.result()).toEqual({ cents: 1 })
   })
 
   it('gets a new default, if the rule has seen all that was sent', async () => {
-    const shop = new Shop()
+    const shop = await shopThatParses()
     await isRefused(shop, { cents: 1 }, Payment.extend({ isGift: z.boolean().default(false) }))
     await shop.run.signal('go')
     expect(await shop.run.result()).toEqual({ cents: 1, isGift: false })
   })
 
   it('gets an input that both schemas parse alike', async () => {
-    const shop = new Shop()
+    const shop = await shopThatParses()
     expect(await isRefused(shop, { cents: 1, unknown: true }, WithBonus)).toBe(false)
     await shop.run.signal('go')
     expect(await shop.run.result()).toEqual({ cents: 1 })

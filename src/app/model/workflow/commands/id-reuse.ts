@@ -14,8 +14,8 @@ import { isEqualValue } from '../../entity/values/equality.js'
 import type { IdReuse } from '../api/types.js'
 import { type RunContext, rejection, requireRun, runReplaced } from '../reducers/context.js'
 import type { ParentLink } from '../state/child-protocol.js'
-import { hashOfHeldValue } from '../state/digest.js'
 import { hasResult, isFinished, type QueuedSignal, type RunEntityState, type RunState, stopOf } from '../state/run.js'
+import { sentHashOf } from '../state/sent-input.js'
 import { indexOf } from '../state/step-index.js'
 import { joinDiscarded, listDiscarded, unreadSignalsOf } from '../state/unread-signals.js'
 import { isUndone, stepsNotUndone } from '../steps/compensation.js'
@@ -65,7 +65,7 @@ export function replace(ctx: RunContext, run: RunState, unread: readonly QueuedS
   const added = listDiscarded(unread.map(({ name, value, at }) => ({ name, value, at, reason: 'replaced' })))
   const discarded = joinDiscarded({ total, last: recent }, added)
   // Count the old input, so that a successor with an equal input still gets another cause.
-  const inputs = withUse(predecessor?.inputs ?? NO_USES, hashOfHeldValue(run.input))
+  const inputs = withUse(predecessor?.inputs ?? NO_USES, sentHashOf(run))
   ctx.emit('replaced', {
     startedAt: run.startedAt,
     revision,
@@ -85,6 +85,10 @@ export function replaceForRestart(ctx: RunContext, startedAt: number, force: boo
   if (run.parent !== undefined) {
     const parent = `${run.parent.type}/${run.parent.id}`
     throw rejection('FINISHED', `${ctx.id} is ${run.status}, and only its parent ${parent} can start it again`)
+  }
+  if (run.sentInput?.isDropped) {
+    const problem = `${ctx.id} has not kept its input, because its schema returns a value that cannot be stored`
+    throw rejection('INVALID_STATE', `${problem}; start it again with its input and reuseId: 'ifFailed'`)
   }
   if (!force && !isUndone(run)) {
     const step = run.function?.firstEffect ?? stepsNotUndone(run)[0]?.name ?? 'its work'

@@ -10,8 +10,18 @@ import { NO_USES, ordinalOf } from '../../entity/lifecycle/use-counts.js'
 import type { UseCounts } from '../../entity/rows.js'
 import { CHILD_ID_PREFIX, isEdge, type StepInput } from '../graphs/graph.js'
 import type { ChildOptions, MapCause } from './child-protocol.js'
-import { digest, hashOfHeldValue } from './digest.js'
-import { asKind, inputValue, mainStepOf, type RunEntityState, type RunState, stepAt, undoneBy } from './run.js'
+import { digest } from './digest.js'
+import {
+  asKind,
+  inputValue,
+  keepsRulesOf09,
+  mainStepOf,
+  type RunEntityState,
+  type RunState,
+  stepAt,
+  undoneBy,
+} from './run.js'
+import { hashForCause } from './sent-input.js'
 import type { ActionStep, ChildrenStep, StepState } from './step.js'
 
 /**
@@ -45,7 +55,9 @@ export function causeSeedOf({ driverData }: Sender): CauseSeed {
   return (driverData as CauseSeed | undefined) ?? EMPTY_SEED
 }
 
-interface RunStart extends Pick<RunState, 'input' | 'fairnessKey'> {
+interface RunStart extends Pick<RunState, 'fairnessKey'> {
+  /** The hash of the input as it was sent. */
+  readonly input: string
   readonly owner: string | undefined
   /** For a child with a generated id, what it inherits from its parent's step. */
   readonly inheritedCause: string | undefined
@@ -55,7 +67,7 @@ interface RunStart extends Pick<RunState, 'input' | 'fairnessKey'> {
 export function runCauseOf(sender: Sender, { predecessor }: RunEntityState, start: RunStart): string {
   const { key } = sender
   const { salt, erasedRuns } = causeSeedOf(sender)
-  const input = hashOfHeldValue(start.input)
+  const { input } = start
   if (start.inheritedCause !== undefined) return digest(start.inheritedCause, input)
   // An id that a user has chosen can be used again, after its run was erased or replaced. The new run must get new
   // keys. So the cause includes two counts: how often a run with this id was erased, and how often one with this id and
@@ -107,14 +119,15 @@ export function childCauseOf(
   run: RunState,
   step: ChildrenStep,
   item: number,
-): Pick<ChildOptions, 'inheritedCause' | 'mapCause'> {
+): Pick<ChildOptions, 'inheritedCause' | 'mapCause' | 'ignoresOrder'> {
+  const order = keepsRulesOf09(run) && ({ ignoresOrder: true } as const)
   const { spec, children, execution } = step
   // `jobNumber` rises with each retry of the map. An item that starts for the first time uses 1 instead, so that its
   // cause does not depend on how often other items have failed.
   const attempt = item < children.next ? step.jobNumber : 1
   const map = spec.type === 'map' ? mapWithListOf(run, step) : undefined
   if (map === undefined || map.children.isOverridden)
-    return { inheritedCause: digest('child', run.cause, step.cause, execution, attempt, item) }
+    return { inheritedCause: digest('child', run.cause, step.cause, execution, attempt, item), ...order }
   const mapCause = {
     roundCause: map.roundCause ?? step.leftBehind?.roundCause ?? roundCauseOf(run),
     name:
@@ -125,7 +138,10 @@ export function childCauseOf(
   }
   const list = inputValue(run, map.spec.inputs[0]!)
   if (!Array.isArray(list)) return { mapCause }
-  return { inheritedCause: itemCauseOf(mapCause, occurrencesIn(list, hashOfHeldValue)[item]!) }
+  return {
+    inheritedCause: itemCauseOf(mapCause, occurrencesIn(list, (each) => hashForCause(run, each))[item]!),
+    ...order,
+  }
 }
 
 /** A compensating map uses the list of the map that it undoes. */
@@ -175,11 +191,11 @@ export function occurrencesIn<Item>(list: readonly Item[], hashOf: (item: Item) 
 }
 
 function hashOfInput(run: RunState, input: StepInput): string {
-  if (!isEdge(input)) return hashOfHeldValue(input.value)
+  if (!isEdge(input)) return hashForCause(run, input.value)
   const source = stepAt(run, input.node)
   const known = valueHashes.get(source)
   if (known !== undefined && known.value === source.value) return known.hash
-  const hash = hashOfHeldValue(source.value)
+  const hash = hashForCause(run, source.value)
   valueHashes.set(source, { value: source.value, hash })
   return hash
 }

@@ -106,6 +106,8 @@ export interface ChildOptions {
    * child's host derives the cause when it loads the item.
    */
   readonly mapCause?: MapCause
+  /** The parent counts equal items whatever the order of their properties, so the child's cause may ignore that too. */
+  readonly ignoresOrder?: true
   /** The versions of the code that the child must be built with. Without this, it uses the newest code. */
   readonly pins?: VersionPins
   /**

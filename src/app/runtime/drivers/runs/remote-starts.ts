@@ -71,8 +71,8 @@ export class RemoteStarts {
     const builder = this.#requestWorker(start.version)
     if (builder === undefined) return false
     const { type } = this.#shard.key
-    const { input, messages, child, version } = start
-    const encoded = encode({ input, messages, child } satisfies StartToBuild)
+    const { input, isParsed, messages, child, version } = start
+    const encoded = encode({ input, isParsed, messages, child } satisfies StartToBuild)
     builder.worker.send({ op: 'build', type, id, task: builder.task, start: encoded }, (reply) => {
       if (reply.type !== 'outcomes') return respond(unavailable(missingStartVersionProblem(type, version)))
       this.#builds.set(call, { replaces: run?.startedAt, built: decode(reply.outcomes[0]!) })

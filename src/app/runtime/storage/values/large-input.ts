@@ -50,7 +50,9 @@ export async function buildFromLargeInput<Built extends { readonly graph: Graph 
     const graph = new GraphValues(scope)
     const value = decode(bytes)
     const input = graph.addInput(reference, value, bytes, child !== undefined)
-    const built = graph.addGraph<Built>(await build(value))
+    const whole = graph.addGraph<Built>(await build(value))
+    // The run needs the reference to a large input, which keeps the values of its graph from being swept.
+    const built = isLargeValue(input) ? { ...whole, graph: { ...whole.graph, parsedInput: undefined } } : whole
     await Promise.all(graph.pending.map((pending) => values.storage.store(pending)))
     if (child?.mapCause === undefined || list === undefined) return { input, built }
     const occurrence = occurrencesIn(list, hashOfBytes)[reference.$largeValue.item!]!

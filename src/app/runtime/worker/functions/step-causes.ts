@@ -1,6 +1,7 @@
 import type { JournalOutcome } from '../../../model/workflow/api/types.js'
 import type { ReadyOutcome } from '../../../model/workflow/jobs/function-protocol.js'
 import { digest, hashOfBytes, hashOfValue } from '../../../model/workflow/state/digest.js'
+import { hashInAnyOrder } from '../../../model/workflow/state/sent-input.js'
 import { hashOf } from '../../../model/workflow/state/value-hash.js'
 import { isGeneratedChildId } from '../../../model/workflow/steps/children.js'
 import { type Reaction, shareOneJoin } from './step-promise.js'
@@ -15,6 +16,12 @@ export interface DeliveredOutcome extends JournalOutcome, Pick<ReadyOutcome, 'en
   readonly isRedelivery?: true
   /** This update has made an earlier execution fail, and is to be refused with that error. */
   readonly failedWith?: { readonly error: unknown }
+}
+
+interface RoundStart {
+  readonly input: unknown
+  readonly isContinued?: boolean
+  readonly keepsRulesOf09?: boolean | undefined
 }
 
 /**
@@ -77,8 +84,10 @@ export class StepCauses {
     return digest(this.round, this.#history, name)
   }
 
-  onStart(input: unknown): void {
-    this.#history = hashOfValue(input)
+  /** The run's cause covers its first input as it was sent. What a schema has made of that may differ after a restore. */
+  onStart({ input, isContinued, keepsRulesOf09 }: RoundStart): void {
+    if (!keepsRulesOf09) this.#history = hashOfValue(input)
+    else if (isContinued) this.#history = hashInAnyOrder(input)
   }
 
   /** `reaction` is the `soleReaction` of the step's promise. */

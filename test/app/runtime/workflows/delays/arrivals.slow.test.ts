@@ -154,7 +154,9 @@ describe('while no host has the version of a run', () => {
   const Approver = entity(
     'approver',
     { shards: 1, initialState: () => ({}), events: {} },
-    { commands: { approve: (ctx, id: string, data: unknown): void => ctx.send(unchecked, id).signal('approve', data) } },
+    {
+      commands: { approve: (ctx, id: string, data: unknown): void => ctx.send(unchecked, id).signal('approve', data) },
+    },
   )
 
   interface Sending {

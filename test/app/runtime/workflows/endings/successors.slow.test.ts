@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { graph, SkipBranch, task, type WorkflowContext, workflow } from '../../../../../src/app/index.js'
 import { errorOf, upTo } from '../../entities/fixtures.js'
-import { ownerOf, PRODUCTION, withHost, workerOf } from '../fixtures.js'
+import { ownerOf, PRODUCTION, startIn, withHost, workerOf } from '../fixtures.js'
 import { forever, note, withProgram } from '../program-fixtures.js'
 import { Ledger, shownSignalsOf } from './fixtures.js'
 
@@ -172,10 +172,21 @@ describe('a successor', () => {
     })
   })
 
+  it('cannot be promised for an invalid input, so that start is refused', () =>
+    withHost([once, Ledger], async ({ app }) => {
+      await app.start(once, 'a', withItem(1))
+      expect(await errorOf(app.start('once', '', withItem(2)))).toMatch(/the input is invalid/)
+    }))
+
   it('that cannot start leaves the signal unread, and the history says why', () =>
-    withHost([once, Ledger], async ({ app, cluster }) => {
-      const run = await app.start(once, 'a', withItem(1))
-      await app.start('once', '', withItem(2))
+    withHost([once, Ledger], async (scenario) => {
+      const { app, cluster } = scenario
+      // Such a run keeps the input of a joining start as it was sent, and leaves it to the successor to parse that.
+      const run = await startIn(9, scenario, async () => {
+        const first = await app.start(once, 'a', withItem(1))
+        await app.start('once', '', withItem(2))
+        return first
+      })
       await cluster.clock.sleep('5s')
       expect((await run.describe()).unreadSignals).toEqual([{ name: 'item', value: 2 }])
       expect((await run.history()).at(-1)?.error).toMatch(/do not start a new run.*the input/)

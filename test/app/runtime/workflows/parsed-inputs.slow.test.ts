@@ -1,0 +1,127 @@
+/** A run keeps only what its input schema has returned, and its keys depend on neither that nor the order of properties. */
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import { fn, graph, NonRetryableError, type TaskContext, task, workflow } from '../../../../src/app/index.js'
+import { errorOf, take } from '../entities/fixtures.js'
+import { type Scenario, startIn, withHost } from './fixtures.js'
+
+const SENT = { user: 'ann', password: 'hunter2', card: '4242-4242' }
+const SECRETS = /hunter2|4242-4242/
+let salt = 0
+/** It rejects its own output, and never returns the same one twice. */
+const input = z.object({ user: z.string(), password: z.string().transform(() => ++salt) })
+const options = { shards: 1, input, onFailure: 'fail' } as const
+
+type Work = (step: TaskContext, account: unknown) => unknown
+
+const KINDS = {
+  workflow: (work) => [workflow('flow', options, (ctx, account) => ctx.step('work', (step) => work(step, account)))],
+  fn: (work) => [fn('flow', options, work)],
+  graph(work) {
+    const step = task('work', work)
+    return [step, graph('flow', options, (w, account) => w.run(step, account))]
+  },
+} satisfies Record<string, (work: Work) => object[]>
+
+async function storedText({ cluster }: Scenario): Promise<string> {
+  const span = { start: [['$app', 'test']], end: [['$app', 'test', []]], raw: true } as const
+  const rows = await take(Number.POSITIVE_INFINITY, cluster.db.scan<Uint8Array>(span))
+  return Buffer.concat(rows.map(({ value }) => value)).toString('latin1')
+}
+
+describe.each(Object.entries(KINDS))('a run of a %s', (_, define) => {
+  it.each([
+    [10, false],
+    [9, true],
+  ])('in format %d stores what was sent: %s; and it starts over', (format, storesSent) => {
+    const accounts: unknown[] = []
+    const failOnce: Work = (_step, account) => {
+      if (accounts.push(account) === 1) throw new NonRetryableError('declined')
+    }
+    return withHost(define(failOnce), async (scenario) => {
+      const start = (sent: object) => scenario.app.start('flow', sent, { id: 'a' })
+      const run = await startIn(format, scenario, () => start(SENT))
+      await errorOf(run.result())
+      await start({ card: SENT.card, password: SENT.password, user: SENT.user })
+      expect(await errorOf(start({ ...SENT, password: 'other' }))).toMatch(/ALREADY_STARTED/)
+      expect((await run.describe()).input).toEqual(storesSent ? SENT : accounts[0])
+      await run.restart(undefined, { force: true })
+      await scenario.app.getRun('flow', 'a').result()
+      expect(accounts[1]).toEqual(storesSent ? { user: 'ann', password: expect.any(Number) } : accounts[0])
+      expect(SECRETS.test(await storedText(scenario))).toBe(storesSent)
+    })
+  })
+})
+
+it.each([
+  ['the same input', SENT],
+  ['another input', { ...SENT, user: 'bob' }],
+])('a start with %s that joins a run leaves its successor only the parsed input', (_, sent) => {
+  const flow = workflow('flow', options, (ctx, account) => ctx.sleep('nap', '10s').then(() => account))
+  return withHost([flow], async (scenario) => {
+    const { app, cluster } = scenario
+    const { startedAt } = await (await app.start('flow', SENT, { id: 'a' })).describe()
+    await app.start('flow', sent, { id: 'a', reuseId: 'ifEnded', withSignal: { name: 'unread' } })
+    await cluster.clock.sleep('1m')
+    const successor = await app.getRun('flow', 'a').describe()
+    expect(successor.startedAt).toBeGreaterThan(startedAt)
+    expect(successor.result).toEqual({ user: sent.user, password: expect.any(Number) })
+    expect(await storedText(scenario)).not.toMatch(SECRETS)
+  })
+})
+
+it('a graph whose parsed input cannot be stored runs, and refuses to start over', () => {
+  const decline = task('decline', (_, host: string) => Promise.reject(new NonRetryableError(host)))
+  const url = z.string().transform((text) => new URL(text))
+  const flow = graph('flow', { input: url, onFailure: 'fail' }, (w, { host }) => w.run(decline, host))
+  return withHost([flow, decline], async (scenario) => {
+    const run = await scenario.app.start(flow, 'https://ann:hunter2@example.com')
+    expect(await errorOf(run.result())).toMatch(/example\.com/)
+    expect(await errorOf(run.restart(undefined, { force: true }))).toMatch(/INVALID_STATE.*reuseId/)
+    expect(await storedText(scenario)).not.toMatch(SECRETS)
+  })
+})
+
+describe('two histories of one app', () => {
+  let keys: string[] = []
+  const noteKey = ({ idempotencyKey }: TaskContext) => void keys.push(idempotencyKey)
+  const pay = task('pay', (step, _order: unknown) => noteKey(step))
+  const child = fn('child', (step, _order: unknown) => noteKey(step))
+  const FLOWS: Record<string, object> = {
+    'an inline step': workflow('flow', (ctx, _order: unknown) => ctx.step('pay', noteKey)),
+    'a later round': workflow(
+      'flow',
+      async (ctx, order: unknown): Promise<unknown> =>
+        Array.isArray(order) ? ctx.step('pay', { subject: ctx.uuid() }, noteKey) : ctx.continueAsNew([order]),
+    ),
+    "a graph's task": graph('flow', (w, order: unknown) => w.run(pay, order)),
+    'a child': workflow('flow', (ctx, order: unknown) => ctx.child(child, order)),
+    'a map': workflow('flow', (ctx, order: unknown) => ctx.map(child, [order, { a: 1, b: 2 }])),
+  }
+
+  /** Each simulation has the same seed, and so the same salt, like a cluster and its restored copy. */
+  async function keysOf(flow: object, sent: object, format = 10): Promise<string[]> {
+    keys = []
+    await withHost([flow, pay, child], async (scenario) => {
+      await startIn(format, scenario, () => scenario.app.invoke('flow', sent, { id: 'a' }))
+    })
+    return keys.toSorted()
+  }
+
+  it.each(Object.entries(FLOWS))('give %s the same keys in any order of properties', async (_, flow) => {
+    const first = await keysOf(flow, { a: 1, b: 2 })
+    expect(await keysOf(flow, { b: 2, a: 1 })).toEqual(first)
+    expect(await keysOf(flow, { a: 2, b: 1 })).not.toEqual(first)
+    expect(new Set(first).size).toBe(first.length)
+  })
+
+  it('keep the keys of format 9, which depend on that order', async () => {
+    const flow = FLOWS['an inline step']!
+    expect(await keysOf(flow, { b: 2, a: 1 }, 9)).not.toEqual(await keysOf(flow, { a: 1, b: 2 }, 9))
+  })
+
+  it('give an inline step the same key although the schema adds a salt', async () => {
+    const [flow] = KINDS.workflow(noteKey)
+    expect(await keysOf(flow!, SENT)).toEqual(await keysOf(flow!, SENT))
+  })
+})
