@@ -34,7 +34,7 @@ const exists = async (app: SimulatedHost, type: string, id: string) =>
 
 const KINDS = {
   retention: {
-    define: (name: string, days: number) => noteOf(name, days === FOREVER ? {} : { retention: days * DAY_MS }),
+    define: (name: string, days: number) => noteOf(name, { retention: days === FOREVER ? 'forever' : days * DAY_MS }),
     write: writeTwice,
     isKept: hasFirstCommit,
   },
@@ -107,6 +107,11 @@ describe.each(WAYS)('$way', (way) => {
           await releases.deploy(release('from'))
           await releases.deploy(release('from'), '7d')
           await write('old')
+          // This sets the expiry timer, which later calls do not move. So it fires soon after the change.
+          await write(
+            'quiet',
+            CHANGES.filter(({ kind }) => kind === 'expireAfter'),
+          )
           await releases.deploy(release('from'), '19d')
           await write('quiet')
           await write('busy')
