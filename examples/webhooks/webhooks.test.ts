@@ -1,3 +1,6 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { type AddressInfo, Socket } from 'node:net'
 import { simulate } from 'holdfast-server/testing'
 import { Webhook } from 'standardwebhooks'
 import { afterEach, expect, it, vi } from 'vitest'
@@ -143,10 +146,24 @@ it.each([
   ),
 )
 
-it.each(['127.0.0.1', 'localhost', '169.254.169.254', '10.0.0.1', '[::1]', '[::ffff:127.0.0.1]', '0x7f.1', '0'])(
+const postTo = (host: string) =>
+  internet.post(`http://${host}/`, { headers: {}, body: '', signal: AbortSignal.timeout(5_000) })
+
+it.each(['127.0.0.1', '169.254.169.254', '10.0.0.1', '[::1]', '[::ffff:127.0.0.1]', '0x7f.1', '0'])(
   'refuses to post to %s',
   async (host) => {
-    const post = internet.post(`http://${host}/`, { headers: {}, body: '', signal: AbortSignal.timeout(5_000) })
-    await expect(post).rejects.toThrow('the endpoint has no public address')
+    // Even if the check breaks, this test sends nothing.
+    const connect = vi.spyOn(Socket.prototype, 'connect').mockImplementation(() => {
+      throw new Error('connected')
+    })
+    await expect(postTo(host)).rejects.toThrow('the endpoint has no public address')
+    expect(connect).not.toHaveBeenCalled()
   },
 )
+
+it('refuses to post to a name that resolves to this machine', async () => {
+  await using server = createServer((_, response) => response.end()).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const { port } = server.address() as AddressInfo
+  await expect(postTo(`localhost:${port}`)).rejects.toThrow('the endpoint has no public address')
+})
