@@ -11,6 +11,7 @@ import { inspect } from 'node:util'
 import { processWide } from '../../common/base/process-wide.js'
 import type { AsyncContext } from '../model/workflow/api/task.js'
 import type { HandlerScope } from '../runtime/base/ports.js'
+import { creatorOf, promiseStamper } from './promise-creators.js'
 
 /** The context in which this package was imported, which is before any request. */
 const root = new AsyncResource('holdfast')
@@ -54,9 +55,20 @@ export function containRejections(): () => void {
   }
 }
 
-function onUnhandledRejection(reason: unknown): void {
-  const scope = currentHandlerScope()
-  if (scope !== undefined) return scope.onUnhandledRejection(reason)
+/** Until the returned function is called, each promise remembers the handler that has made it. */
+export const traceNewPromises = promiseStamper(shared.scopes)
+
+/**
+ * Returns the scope that receives an unhandled rejection. Node.js reports one in the async context of the code that has
+ * rejected the promise, such as a shared connection that some other handler has opened. So that is only the fallback.
+ */
+export function scopeOfRejection(promise: Promise<unknown>): HandlerScope | undefined {
+  return creatorOf(promise) ?? currentHandlerScope()
+}
+
+function onUnhandledRejection(reason: unknown, promise: Promise<unknown>): void {
+  const scope = scopeOfRejection(promise)
+  if (scope !== undefined) return scope.onUnhandledRejection(reason, { isOwn: creatorOf(promise) === scope })
   // The program has a listener of its own, which Node.js calls next.
   if (process.listenerCount('unhandledRejection') > 1) return
   // The rejection belongs to the rest of the program, so do what Node.js would have done without this listener.

@@ -13,7 +13,8 @@ import { type EntityKey, entityName } from '../model/entity/rows.js'
 import type { TimeLimit } from '../model/entity/views/view.js'
 import { logUnhandledRejection } from '../runtime/base/call-handler.js'
 import type { HandlerScope, Invocation, UserCodeRunner } from '../runtime/base/ports.js'
-import { containRejections, currentHandlerScope, inHandlerScope } from './async-context.js'
+import { holdWhile } from '../runtime/base/shared-switch.js'
+import { containRejections, currentHandlerScope, inHandlerScope, traceNewPromises } from './async-context.js'
 import { handlesOneInput, reportInput } from './input-report.js'
 import { Interrupter } from './time-limit.js'
 import { type WatchdogOptions, WatchdogThread } from './watchdog.js'
@@ -59,7 +60,8 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
   runHandler<T>(scope: HandlerScope, action: () => T): T {
     this.#listen()
     this.#scopes.add(scope)
-    const run = () => inHandlerScope(scope, action)
+    const inScope = () => inHandlerScope(scope, action)
+    const run = scope.tracesPromises ? () => holdWhile(traceNewPromises(), inScope) : inScope
     return this.#watchdog === null ? run() : this.#watchdog.trackHandler(run)
   }
 

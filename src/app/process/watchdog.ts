@@ -10,6 +10,7 @@ import type { Logger } from '../../common/base/ports.js'
 import { hostModuleUrl } from '../../common/process/package.js'
 import type { EntityKey } from '../model/entity/rows.js'
 import type { HandlerScope, Invocation } from '../runtime/base/ports.js'
+import { holdWhile } from '../runtime/base/shared-switch.js'
 import { PULSE, RUNNING } from './watchdog-memory.js'
 
 export interface WatchdogOptions {
@@ -105,16 +106,8 @@ export class WatchdogThread {
 
   /** Counts a task or consumer as running until `action` has returned, and any promise from it has settled. */
   trackHandler<T>(action: () => T): T {
-    const done = () => Atomics.sub(this.#pulse, PULSE.openHandlers, 1)
-    let result: T | undefined
     Atomics.add(this.#pulse, PULSE.openHandlers, 1)
-    try {
-      result = action()
-      return result
-    } finally {
-      if (result instanceof Promise) result.then(done, done)
-      else done()
-    }
+    return holdWhile(() => Atomics.sub(this.#pulse, PULSE.openHandlers, 1), action)
   }
 
   async close(): Promise<void> {

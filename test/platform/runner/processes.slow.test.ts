@@ -156,6 +156,56 @@ it('runs only the named tasks of an old release; after a crash, keeps its last l
   await expect.poll(() => haveEnded([pid, subprocess])).toBe(true)
 })
 
+it('a host survives the calls that steps have not awaited, and no step fails for those of another', async () => {
+  const { processes, lines } = setUp({}, 1_024)
+  // As in ioredis, a call's promise is rejected by the connection's callback, in the context of whoever has opened that.
+  const source = await sourceOf(`import { fn } from 'holdfast/app'
+    import { setTimeout as sleep } from 'node:timers/promises'
+    function open() {
+      const calls = []
+      setInterval(() => calls.splice(0).forEach((reject) => reject(new Error('no redis'))), 5)
+      return { set: () => new Promise((_, reject) => calls.push(reject)) }
+    }
+    const atLoad = open()
+    let lazy, hasFailed = false
+    const options = { shards: 1, maxAttempts: 1 }
+    export const forgets = fn('forgets', options, async () => { atLoad.set(); await sleep(100) })
+    export const opens = fn('opens', options, async () => {
+      for (lazy = open(); !hasFailed; ) await sleep(5)
+      return 'innocent'
+    })
+    export const shares = fn('shares', options, async () => {
+      while (lazy === undefined) await sleep(5)
+      lazy.set()
+      await sleep(100)
+      hasFailed = true
+    })
+    export const leaves = fn('leaves', options, () => void setTimeout(atLoad.set, 100))
+    let rejectLeftover
+    export const isolated = fn('isolated', { ...options, isolated: true }, async (_, action) => {
+      if (action === 'leave') return void new Promise((_, reject) => (rejectLeftover = reject))
+      if (action === 'own') atLoad.set()
+      else rejectLeftover(new Error('of an earlier attempt'))
+      return sleep(100, 'innocent')
+    })`)
+  await new Promise((onReady, onExit) => {
+    const launch = { ...source, app: 'careless', id: 1, generation: 1, memoryMb: 1_024, tasks: null, graceMs: 0 }
+    processes.start(launch, { onReady, onExit, onLoad() {} })
+  })
+  const app = await createApp(db, { name: 'careless', timeout: '1m' })
+  onTestFinished(() => app.close())
+  const outcomeOf = (name: string, input?: string) => app.invoke(name, input).catch(String)
+  const failure = expect.stringContaining('no redis')
+
+  await app.invoke('leaves')
+  await expect.poll(() => JSON.stringify(lines)).toContain('did not await a promise that was rejected: Error: no redis')
+  expect(await outcomeOf('forgets')).toEqual(failure)
+  expect(await Promise.all([outcomeOf('opens'), outcomeOf('shares')])).toEqual(['innocent', failure])
+  await app.invoke('isolated', 'leave')
+  expect(await outcomeOf('isolated', 'next')).toBe('innocent')
+  expect(await outcomeOf('isolated', 'own')).toEqual(failure)
+})
+
 it('a host whose live objects take half of its memory is not killed for its garbage', async () => {
   const { processes, lines } = setUp({}, 512)
   const source = await sourceOf(`${APP}const kept = []

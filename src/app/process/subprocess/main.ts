@@ -16,14 +16,18 @@ import type { TaskContext } from '../../model/workflow/api/task-types.js'
 import { encodeRunValue } from '../../model/workflow/rows/large-values.js'
 import { logUnhandledRejection } from '../../runtime/base/call-handler.js'
 import { UnstorableResultError } from '../../runtime/base/isolation.js'
+import type { HandlerScope } from '../../runtime/base/ports.js'
+import { holdWhile } from '../../runtime/base/shared-switch.js'
 import { callTask } from '../../runtime/worker/call-task.js'
 import { ChunkEncoder } from '../../runtime/worker/chunk-encoder.js'
 import { encodeProgress } from '../../runtime/worker/heartbeats.js'
 import { appForStep } from '../../runtime/worker/step-app.js'
+import { inHandlerScope, traceNewPromises } from '../async-context.js'
 import { createApp } from '../create-app.js'
 import { inheritDeclaredPermissions } from '../declared-permissions.js'
 import { importApp } from '../import-app.js'
 import { runInTrace } from '../monitoring/opentelemetry.js'
+import { creatorOf } from '../promise-creators.js'
 import {
   decodeMessage,
   encodeMessage,
@@ -55,7 +59,8 @@ const logger: Logger = {
 const log = toLeveledLogger(logger)
 let loaded: Awaited<ReturnType<typeof load>>
 let controller = new AbortController()
-let isServing = false
+/** Identifies the request that is being served, as the creator of promises. */
+let attempt: HandlerScope | undefined
 
 Reflect.set(globalThis, IS_SUBPROCESS, true)
 process.setSourceMapsEnabled(true)
@@ -63,10 +68,13 @@ for (const method of ['debug', 'log', 'info', 'warn', 'error'] as const)
   console[method] = (...args) => log[method === 'log' ? 'info' : method](format(...args))
 // A service manager may signal all processes at once, but the host decides how long its tasks get to finish.
 process.on('SIGTERM', () => {})
-process.on('uncaughtException', (error, origin) => {
-  // Between attempts there is none to fail, so the log is the only place where the error can show.
-  if (!isServing && origin === 'unhandledRejection') return logUnhandledRejection(logger, 'the task', error)
-  if (!isServing) log.error(`the task's process crashed after its attempt had ended: ${messageOf(error)}`)
+process.on('unhandledRejection', (error, promise) => {
+  // Only the attempt that has made the promise fails, and only if it is still running.
+  if (attempt !== undefined && creatorOf(promise) === attempt) throw error
+  logUnhandledRejection(logger, 'the task', error)
+})
+process.on('uncaughtException', (error) => {
+  if (attempt === undefined) log.error(`the task's process crashed after its attempt had ended: ${messageOf(error)}`)
   send({ kind: 'crashed', error: packError(error) })
   process.exit(1)
 })
@@ -76,14 +84,18 @@ process.on('message', (line: string) => {
 
 async function serve(request: ToSubprocess): Promise<void> {
   if (request.kind === 'abort') return controller.abort(new HoldfastError('CANCELLED', request.reason))
-  isServing = true
+  attempt = { description: 'the task', timeoutMs: 0, keepsCallerContext: true, onUnhandledRejection() {} }
   try {
-    if (request.kind === 'run') return send({ kind: 'returned', value: encodeResult(await run(request)) })
-    loaded = await load(request)
-    send({ kind: 'returned' })
+    await holdWhile(traceNewPromises(), () => inHandlerScope(attempt!, () => answer(request)))
   } finally {
-    isServing = false
+    attempt = undefined
   }
+}
+
+async function answer(request: Exclude<ToSubprocess, { kind: 'abort' }>): Promise<void> {
+  if (request.kind === 'run') return send({ kind: 'returned', value: encodeResult(await run(request)) })
+  loaded = await load(request)
+  send({ kind: 'returned' })
 }
 
 async function load(request: LoadRequest) {

@@ -60,8 +60,13 @@ export interface HandlerScope {
    * values.
    */
   readonly asyncContext?: AsyncContext | undefined
-  /** Receives the reason of a promise that was rejected without a handler, possibly after the call has ended. */
-  onUnhandledRejection(error: unknown): void
+  /** Set if the scope must know for certain which rejections are its own. That slows promises down while it runs. */
+  readonly tracesPromises?: true
+  /**
+   * Receives the reason of a promise that was rejected without a handler, possibly after the call has ended. Unless it
+   * `isOwn`, other code may have made the promise.
+   */
+  onUnhandledRejection(error: unknown, origin: { readonly isOwn: boolean }): void
 }
 
 /**
