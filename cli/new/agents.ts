@@ -24,7 +24,7 @@ ${examples.join('\n')}
 
 ## Rules whose breach can be silent
 
-1. A workflow function is replayed. Put all I/O into \`ctx.step\`, and use \`ctx.nowMs\` and \`ctx.uuid()\` for times and ids.
+1. A workflow function is replayed. Put all I/O into \`ctx.step\`.
 2. A step can run twice. Give its \`idempotencyKey\` to whatever charges or sends, and discard its streamed output at a \`reset\`. If another run may repeat the work, make the key as in ${guide('payments')}.
 3. A step that returns has succeeded. If a library reports a failure in another way, as \`streamText\` of the AI SDK does, throw it.
 4. Commands, reducers and views do no I/O, and neither does the callback of \`db.transaction\`, which can run again. Start a workflow with \`ctx.send\`.

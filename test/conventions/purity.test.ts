@@ -125,6 +125,16 @@ describe('folders that run in the simulator', () => {
   const exceptions: readonly { readonly path: string; readonly name: RegExp; readonly why: string }[] = [
     { path: 'src/client/grpc/auth-connection.ts', name: /./, why: 'real gRPC, which the simulator replaces' },
     { path: 'src/platform/runner/node', name: /./, why: 'real processes, which the simulator replaces' },
+    {
+      path: 'src/app/runtime/worker/functions/globals.ts',
+      name: /process.hrtime/,
+      why: 'wraps it, and does not call it',
+    },
+    {
+      path: 'src/app/runtime/worker/functions/natural-values.ts',
+      name: /performance.now/,
+      why: "only for a workflow's code that has called it",
+    },
     { path: 'src/client/real-ports.ts', name: /./, why: "the SDK's real clock and random numbers" },
     {
       path: 'src/testing/simulator/world/scheduler.ts',

@@ -75,6 +75,8 @@ export class Interpreter {
   readonly #isSensitive: boolean
   /** The messages that have a wait or a handler. Each can have only one. */
   readonly #listening = new Set<string>()
+  /** A native race must not leave a wait for a signal open. Such programs are still worth running, so they race by hand. */
+  #hasSignalWaits = false
   #tokens = 0
   #hash: number
 
@@ -86,6 +88,7 @@ export class Interpreter {
   }
 
   async run({ body, handlers, rounds, catches, hasRendezvous }: Program): Promise<Receipt> {
+    this.#hasSignalWaits = [body, ...handlers.map(([, handler]) => handler)].some(hasSignalWait)
     const { name, round } = this.#input
     const steps = this.#steps
     const root = { steps, path: '' }
@@ -134,9 +137,9 @@ export class Interpreter {
       case 'allSettled':
         return sumOf((await Promise.allSettled(parts.map(start))).map((each) => ('value' in each ? each.value : 0)))
       case 'race':
-        return Promise.race(parts.map(start))
+        return this.#hasSignalWaits ? raceByHand(parts.map(start)) : Promise.race(parts.map(start))
       case 'any':
-        return Promise.any(parts.map(start))
+        return this.#hasSignalWaits ? anyByHand(parts.map(start)) : Promise.any(parts.map(start))
       case 'ctx.race':
         return place.steps.race(parts.map((part) => this.#blockOf(part, place)))
       case 'cleanup':
@@ -249,6 +252,24 @@ export class Interpreter {
     for (const character of `${event} ${this.#steps.nowMs()}`)
       this.#hash = (Math.imul(this.#hash, 31) + character.charCodeAt(0)) | 0
   }
+}
+
+function hasSignalWait(statement: Statement): boolean {
+  if ('parts' in statement) return statement.parts.some(hasSignalWait)
+  return 'ms' in statement && statement.type !== 'sleep' && statement.type !== 'condition'
+}
+
+function raceByHand(entrants: readonly Promise<number>[]): Promise<number> {
+  return new Promise((resolve, reject) => {
+    for (const entrant of entrants) entrant.then(resolve, reject)
+  })
+}
+
+function anyByHand(entrants: readonly Promise<number>[]): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const errors = entrants.map((entrant) => entrant.then(resolve, (error: unknown) => error))
+    void Promise.all(errors).then((all) => reject(new AggregateError(all)))
+  })
 }
 
 function sumOf(numbers: readonly number[]): number {

@@ -27,7 +27,7 @@ const WAITS_SHOWN = 10
 const SIGNALS_SHOWN = 50
 const DIVERGENCE_REPAIRS = [
   'Roll the code back, or guard the change with `ctx.patched`. The run then goes on by itself.',
-  'If the code has not changed, move clocks, random values and I/O into steps.',
+  'If the code has not changed, move I/O and shared variables into steps.',
   'To go on with the new code, restart the run from the step that it recorded there.',
 ]
 

@@ -64,7 +64,7 @@ it.each<[string, (options: ReturnType<typeof agentOptions>) => PromiseLike<strin
     await run.signal('approve')
     expect(await run.result()).toBe(ANSWER.text)
     expect(effects).toEqual(['model', 'refund 500', 'model'])
-    expect(hosts[0]!.logs).toContainEqual(expect.stringMatching(/^warn: a package called .* outside a step/))
+    expect(hosts[0]!.logs).not.toContainEqual(expect.stringContaining('outside a step'))
   })
 })
 

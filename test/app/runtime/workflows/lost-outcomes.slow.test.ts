@@ -1,14 +1,15 @@
 import { describe, expect, it } from 'vitest'
 import { task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
-import { errorOf } from '../entities/fixtures.js'
-import { stepsOf, untilEnded, withHost } from './fixtures.js'
+import { FORMAT_OF_0_9 } from '../../../../src/common/base/library.js'
+import { errorOf, setAppFormat } from '../entities/fixtures.js'
+import { withHost } from './fixtures.js'
 
 type Part = (ctx: WorkflowContext) => Promise<unknown>
 
 const echo = task('echo', (_, value: unknown) => value)
 const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('no')))
 
-describe('a signal that comes after its wait has lost a race', () => {
+describe('in a run that 0.8.0 has begun, a signal that comes after its wait has lost a race', () => {
   /** The signals come after 5 and 8 seconds, and so before the function waits again. */
   function run(first: Part, check: (outcome: { result: unknown; warnings: readonly string[] }) => void) {
     const waits = workflow('waits', async (ctx, round: unknown) => {
@@ -16,6 +17,7 @@ describe('a signal that comes after its wait has lost a race', () => {
       return (await first(ctx)) ?? ctx.waitForSignal('go')
     })
     return withHost([waits, echo, fail], async ({ app, cluster }) => {
+      await setAppFormat(cluster, FORMAT_OF_0_9 - 1)
       const started = await app.start(waits, null)
       await cluster.clock.sleep('5s')
       await started.signal('go', 'first')
@@ -87,6 +89,7 @@ describe('a signal that comes after its wait has lost a race', () => {
   it('is not passed on to a successor', () => {
     const returns = workflow('returns', (ctx, input: string) => loses(ctx).then(() => input))
     return withHost([returns], async ({ app, cluster }) => {
+      await setAppFormat(cluster, FORMAT_OF_0_9 - 1)
       await app.start(returns, 'first run', { id: 'a' })
       await cluster.clock.sleep('5s')
       await app.start(returns, 'successor', { id: 'a', reuseId: 'ifEnded', withSignal: { name: 'go', data: 1 } })
@@ -118,6 +121,7 @@ describe('a signal that comes after its wait has lost a race', () => {
   it('is reported in the log if the function returns without waiting again', () => {
     const returns = workflow('returns', (ctx) => loses(ctx))
     return withHost([returns], async ({ app, cluster, hosts }) => {
+      await setAppFormat(cluster, FORMAT_OF_0_9 - 1)
       const started = await app.start(returns)
       await cluster.clock.sleep('5s')
       await started.signal('go')
@@ -171,15 +175,6 @@ describe('a function that returns before its branch has ended', () => {
         expect(warnings()).toEqual([expect.stringMatching(/awaits the step echo#\d, and will not continue/)])
       },
     ))
-
-  it('completes, and shows the failure, if a step fails that nothing awaits', () => {
-    const returns = workflow('returns', async (ctx) => void ctx.run(fail))
-    return withHost([returns, fail], async ({ app }) => {
-      const started = await app.start(returns)
-      await untilEnded(started)
-      expect(await stepsOf(started)).toContain('fail failed')
-    })
-  })
 
   const sleepsFirst: Part = async (ctx) => {
     await ctx.sleep('pause', '1h')

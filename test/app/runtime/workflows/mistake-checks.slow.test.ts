@@ -155,14 +155,16 @@ describe('the check of captured variables', () => {
   })
 })
 
-describe('the check of clocks, timers and random values', () => {
-  /** Reads the clock while `Error` has another property. */
-  function readClockWith(name: string, value: unknown): Handler {
+describe('the check of timers', () => {
+  /** Sets a timer while `Error` has another property. */
+  function setTimerWith(name: string, value: unknown): Handler {
     return async () => {
       const original = Reflect.get(Error, name)
       Reflect.set(Error, name, value)
       try {
-        Date.now()
+        clearInterval(setInterval(() => {}))
+      } catch {
+        // The simulator refuses a real timer, after the check has seen the call.
       } finally {
         Reflect.set(Error, name, original)
       }
@@ -178,7 +180,7 @@ describe('the check of clocks, timers and random values', () => {
     ['stacks are too short to show a call of the console', 'stackTraceLimit', 1],
     ['stacks cannot be captured', 'captureStackTrace', undefined],
   ])('stays silent if %s', async (_, name, value) => {
-    expect(await outcomeOf(readClockWith(name, value))).toEqual(SILENT)
+    expect(await outcomeOf(setTimerWith(name, value))).toEqual(SILENT)
   })
 
   // The simulator's guard against real timers replaces this function too.
@@ -194,7 +196,9 @@ describe('the check of clocks, timers and random values', () => {
 
     it('still reports other calls', async () => {
       redefine(AbortSignal, 'timeout', descriptor)
-      await expect(outcomeOf(async () => new Date())).rejects.toThrow('called new Date() outside a step')
+      await expect(outcomeOf(async () => clearInterval(setInterval(() => {})))).rejects.toThrow(
+        'called setInterval() outside a step',
+      )
     })
   })
 })

@@ -1,14 +1,13 @@
-import { randomBytes, randomInt, randomUUID, randomUUIDv7 } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { workflow } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
-import { expensive } from '../../../support/cases.js'
 import { descriptionWhen, hasStep, withHost } from './fixtures.js'
 
 it('pays the order that it has created before a restart', async () => {
   const order = workflow('order', async (ctx) => {
-    const drawn = [ctx.uuid(), ctx.random()]
+    const drawn = [ctx.uuid(), ctx.random(), randomUUID(), Math.random(), new Date()]
     const created = await ctx.step('create', () => drawn)
     await ctx.waitForSignal('pay')
     return { created, paid: await ctx.step('pay', () => drawn) }
@@ -51,41 +50,4 @@ it('diverges if new code draws another value first', async () => {
     await run.result()
     await expect(checkReplay(after, await run.journal())).rejects.toThrow(/has 1 of ctx.uuid.*asks for 2/)
   })
-})
-
-const SOURCES: [string, () => unknown][] = [
-  ['crypto.randomUUID()', () => randomUUID()],
-  ['crypto.randomUUID()', () => crypto.randomUUID()],
-  ['crypto.randomUUIDv7()', () => randomUUIDv7()],
-  ['crypto.randomBytes()', () => randomBytes(8)],
-  ['crypto.randomInt()', () => randomInt(8)],
-  ['crypto.getRandomValues()', () => crypto.getRandomValues(new Uint8Array(8))],
-  ['Math.random()', () => Math.random()],
-  ['Date.now()', () => Date.now()],
-  ['new Date()', () => new Date()],
-  ['performance.now()', () => performance.now()],
-  ['Temporal.Now.instant()', () => Temporal.Now.instant().toString()],
-  ['Temporal.Now.plainDateISO()', () => Temporal.Now.plainDateISO().toString()],
-  ['Temporal.Now.plainDateTimeISO()', () => Temporal.Now.plainDateTimeISO().toString()],
-  ['Temporal.Now.plainTimeISO()', () => Temporal.Now.plainTimeISO().toString()],
-  ['Temporal.Now.zonedDateTimeISO()', () => Temporal.Now.zonedDateTimeISO().toString()],
-]
-
-expensive(it).each(SOURCES)('reports %s outside a step, although only a closure uses it', async (call, read) => {
-  const order = workflow('order', async (ctx) => {
-    await ctx.sleep('pause', 1)
-    const value = read()
-    await ctx.step('pay', () => value)
-  })
-  await withHost([order], ({ app }) =>
-    expect(app.invoke(order, undefined)).rejects.toThrow(`the function called ${call} outside a step`),
-  )
-})
-
-it('accepts those calls inside steps, and other dates outside', async () => {
-  const order = workflow('order', async (ctx) => {
-    await Promise.all(SOURCES.map(([, read]) => ctx.step('read', read)))
-    return new Date(5)
-  })
-  await withHost([order], async ({ app }) => expect(await app.invoke(order, undefined)).toStrictEqual(new Date(5)))
 })

@@ -44,7 +44,7 @@ describe.each([
   it('the time after a race does not change when the loser arrives', () => {
     const racing = workflow('racing', { shards: 1 }, async (ctx) => {
       const cutoff = ctx.nowMs + 30_000
-      await Promise.race([ctx.run(echo, 'fast'), ctx.waitForSignal('hook')])
+      await Promise.race([ctx.run(echo, 'fast'), ctx.sleep('slow', '1m')])
       const isEarly = ctx.nowMs < cutoff
       await ctx.sleep('wait', isEarly ? '2m' : '3m')
       return ctx.run(echo, isEarly ? 'before' : 'after')
@@ -53,8 +53,7 @@ describe.each([
       [racing, echo],
       async ({ app, cluster, hosts }) => {
         const run = await app.start(racing)
-        await cluster.clock.sleep('1m')
-        await run.signal('hook')
+        await cluster.clock.sleep('70s')
         await hosts[0]!.restart()
         expect(await run.result({ timeout: '5m' })).toBe('before')
       },

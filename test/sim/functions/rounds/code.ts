@@ -175,7 +175,9 @@ class Interpreter {
     const { outside } = this.#setting
     const request = { site, data: seen.join(', '), ...behaviour }
     if (this.#cancelledIn !== undefined && this.#nonCancellableDepth > 0) this.#hasCleanedUp = true
-    if (this.#pointAt(site)?.hold === 'an unawaited task') void ctx.run(code.work, id, { ...request, site: `${site}+` })
+    // Without a handler, the task would hold back the ending itself, and not the next round.
+    if (this.#pointAt(site)?.hold === 'an unawaited task')
+      void ctx.run(code.work, id, { ...request, site: `${site}+` }).catch(() => {})
     const start = {
       step: () => ctx.step(site, { subject: site }, (step) => outside.work(step, request)),
       task: () => ctx.run(code.work, id, request),

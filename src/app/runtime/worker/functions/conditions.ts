@@ -91,6 +91,8 @@ export class Conditions {
     )
     condition.step = name
     // The step's promise resolves only at the timeout. If the predicate holds first, `maybeWakeOne` closes the step.
-    void promise.then(() => condition.resolve(false), condition.reject).then(() => this.#open.delete(condition))
+    // The second `close` is never called. It shows `UnhandledPromises` that no `await` is missing here.
+    const close = () => this.#open.delete(condition)
+    void promise.then(() => condition.resolve(false), condition.reject).then(close, close)
   }
 }

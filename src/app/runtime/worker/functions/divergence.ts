@@ -6,7 +6,7 @@ const STEPS_SHOWN = 4
 const NOUNS: Partial<Record<JournalStep['type'], string>> = { step: 'inline step', child: 'child run' }
 const ENDINGS = { returned: 'a return', failed: 'a failure', continued: 'continueAsNew' }
 const ADVICE =
-  'If the code has changed, roll it back or guard the change with ctx.patched; otherwise move clocks, random values and I/O into steps'
+  'If the code has changed, roll it back or guard the change with ctx.patched; otherwise move I/O and shared variables into steps'
 
 /**
  * Compares a replayed turn with the recorded one, and describes the difference if there is one. The turns must ask for

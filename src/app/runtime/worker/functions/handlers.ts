@@ -11,6 +11,7 @@ import { invalid, type StepSpec } from '../../../model/workflow/graphs/graph.js'
 import { addressKey, addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import type { UpdateAnswer } from '../../../model/workflow/reducers/turn-actions.js'
 import { cloneRunValue, encodeRunValue } from '../../../model/workflow/rows/large-values.js'
+import { unwatched } from './globals.js'
 import { lostBranchOf, type Scope } from './scopes.js'
 import type { StepTarget } from './step-target.js'
 
@@ -100,7 +101,8 @@ export class Handlers {
     if (validator === undefined) return false
     this.isValidating = true
     try {
-      const returned = context.runInAsyncScope(() => validator(cloneRunValue(data)))
+      // A replay skips the validator, so it must not draw from the turn's random values.
+      const returned = context.runInAsyncScope(() => unwatched(() => validator(cloneRunValue(data))))
       expectSynchronous(`the validator of the update ${message.name}`, returned)
       // A validator that is written as a predicate would otherwise let everything through.
       if (returned === false) throw invalid('the validator returned false; throw RejectedError to refuse an update')
@@ -120,7 +122,12 @@ export class Handlers {
 
   deliver(message: ReceivedSignal, data: unknown): void {
     const registration = this.#byAddress.get(addressOf(message))!
-    registration.context.runInAsyncScope(() => void this.#call(registration, message, data))
+    // `#call` deals with all errors. The `then` shows `UnhandledPromises` that no `await` is missing here.
+    registration.context.runInAsyncScope(() => void this.#call(registration, message, data).then())
+  }
+
+  removeAll(): void {
+    this.#byAddress.clear()
   }
 
   #isActive({ scope }: Registration): boolean {

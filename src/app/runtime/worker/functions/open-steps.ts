@@ -8,7 +8,7 @@ import type { StepPromise } from './step-promise.js'
 
 const BRANCH_ADVICE =
   'await every branch, as in await Promise.all(items.map(async …)) instead of items.forEach(async …)'
-const RACE_ADVICE = 'use ctx.race instead of Promise.race, give the wait a timeout, or await its promise again'
+const RACE_ADVICE = 'use ctx.race instead of Promise.race, or give the wait a timeout instead of racing it'
 
 /** Only an inline step has a `body`. */
 export interface OpenStep {
@@ -33,8 +33,8 @@ export class OpenSteps {
   readonly #lastReceivers = new Map<string, OpenStep>()
   /** The waits that nothing had awaited when they received their signals. */
   readonly #unawaited: OpenStep[] = []
-  /** The warnings for the steps that had no handler when they failed. The function may still await them. */
-  readonly #failures: { readonly promise: StepPromise; readonly warning: string }[] = []
+  /** The steps that had no handler when they failed. The function may still await them. */
+  readonly #failures: { readonly step: OpenStep; readonly error: unknown; readonly message: string }[] = []
   readonly #warn: (message: string) => void
 
   constructor(warn: (message: string) => void) {
@@ -43,6 +43,11 @@ export class OpenSteps {
 
   get hasListeners(): boolean {
     return this.#listeners.size > 0
+  }
+
+  /** The open waits for signals. */
+  get waits(): OpenStep[] {
+    return [...this.#listeners.values()]
   }
 
   get size(): number {
@@ -87,14 +92,26 @@ export class OpenSteps {
     if (hasSignal) this.#lastReceivers.set(addressOfWait(step.spec), step)
   }
 
-  noteFailure({ name, promise }: OpenStep, message: string): void {
-    if (!promise.isHandled) this.#failures.push({ promise, warning: unhandledFailure(name, message) })
+  noteFailure(step: OpenStep, failure: { error: unknown; message: string }): void {
+    if (!step.promise.isHandled) this.#failures.push({ step, ...failure })
+  }
+
+  /** The errors of the failed steps that needed a handler, and that the function has not used at all. */
+  get ignoredErrors(): unknown[] {
+    const ignored = this.#failures.filter(({ step }) => needsHandler(step) && !step.promise.isHandled)
+    return ignored.map(({ error }) => error)
+  }
+
+  /** Whether an open step may yet fail without a handler. See `UnhandledPromises` for `hasFloating`. */
+  mayFailUnhandled({ hasFloating }: { hasFloating: boolean }): boolean {
+    const isAtRisk = (step: OpenStep) => !step.isCancelled && (hasFloating || !step.promise.isHandled)
+    return this.#byName.values().some((step) => needsHandler(step) && isAtRisk(step))
   }
 
   /** Describes the failures that Node.js would have reported as unhandled rejections. */
   unhandledFailures(): string[] {
-    const unhandled = this.#failures.filter(({ promise }) => !promise.isHandled)
-    return unhandled.slice(0, WARNINGS_MAX).map(({ warning }) => warning)
+    const unhandled = this.#failures.filter(({ step }) => !step.promise.isHandled)
+    return unhandled.slice(0, WARNINGS_MAX).map(({ step, message }) => unhandledFailure(step.name, message))
   }
 
   /** Describes the signals that went to waits which had lost `Promise.race`, or which nothing has awaited. */
@@ -148,6 +165,11 @@ export class OpenSteps {
     this.#warn(ignoredSignal(lastReceiver))
     this.#lastReceivers.delete(address)
   }
+}
+
+/** Children may outlive their parent, and their own runs show their failures. */
+export function needsHandler({ spec }: OpenStep): boolean {
+  return isAction(spec) && spec.type !== 'child' && spec.type !== 'map'
 }
 
 function ignoredSignal({ spec }: OpenStep): string {

@@ -7,6 +7,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { LostStep } from '../../../model/workflow/reducers/turn-actions.js'
+import { currentTurn, nativeRace } from './globals.js'
 
 export interface Branch {
   /** The names of its open steps, including the steps of nested branches. */
@@ -57,7 +58,9 @@ export class Scopes {
   nonCancellable(body: () => unknown): Promise<unknown> {
     const outcome = this.#run({ branches: [], enclosing: this.current.enclosing, isNonCancellable: true }, body)
     this.shieldedCalls++
-    return outcome.finally(() => this.shieldedCalls--)
+    const ended = outcome.finally(() => this.shieldedCalls--)
+    currentTurn()?.promises?.noteFloating(ended)
+    return ended
   }
 
   /**
@@ -71,7 +74,7 @@ export class Scopes {
       const scope = { ...outer, branches: [...outer.branches, branch], enclosing: [...outer.enclosing, branch] }
       return { branch, outcome: this.#run(scope, body) }
     })
-    const winner = await Promise.race(entrants.map((each) => Promise.allSettled([each.outcome]).then(() => each)))
+    const winner = await nativeRace(entrants.map((each) => Promise.allSettled([each.outcome]).then(() => each)))
     const losers = entrants.filter((each) => each !== winner)
     for (const { branch } of losers) {
       branch.hasLost = true

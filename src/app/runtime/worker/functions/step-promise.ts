@@ -1,3 +1,5 @@
+import { currentTurn } from './globals.js'
+
 type Callback<T> = ((argument: never) => T | PromiseLike<T>) | null | undefined
 /** The two callbacks of one call of `then`. */
 export type Reaction = Readonly<Record<'fulfilled' | 'rejected', Callback<unknown>>>
@@ -59,6 +61,11 @@ export class StepPromise extends Promise<unknown> {
     return this.isAwaited || this.#reactions.some(isWaiting)
   }
 
+  /** How many callbacks and combinators would get the step's result, and one more if it is awaited. */
+  get readers(): number {
+    return this.#reactions.filter(({ fulfilled }) => typeof fulfilled === 'function').length + Number(this.isAwaited)
+  }
+
   /** Whether a rejection is passed on to any code or promise. */
   get isHandled(): boolean {
     return this.isAwaited || this.#reactions.length > 0
@@ -85,7 +92,11 @@ export class StepPromise extends Promise<unknown> {
   override then<A = unknown, B = never>(fulfilled?: Callback<A>, rejected?: Callback<B>): Promise<A | B> {
     this.#reactions.push({ fulfilled, rejected })
     this.#noteCalledCallback({ fulfilled, rejected })
-    return asContender(this.#subscribe(fulfilled, rejected), this.#called)
+    return asContender(noteIfUncaught(this.#subscribe(fulfilled, rejected), rejected), this.#called)
+  }
+
+  override finally(action?: (() => void) | null): Promise<unknown> {
+    return noteIfUncaught(super.finally(action), undefined)
   }
 
   settle(status: keyof Reaction, valueOrError: unknown): void {
@@ -129,8 +140,17 @@ const CONTENDER_PROTOTYPE = {
         return callback(argument as never)
       }
     })
-    return asContender(super.then(...noting), called)
+    return asContender(noteIfUncaught(super.then(...noting), callbacks[1]), called)
   },
+  finally(this: Promise<unknown>, action: () => void): Promise<unknown> {
+    return noteIfUncaught(super.finally(action), undefined)
+  },
+}
+
+/** The result of `then` or `finally` takes over a rejection, unless there is a callback for that. */
+function noteIfUncaught<T>(derived: Promise<T>, rejected: Callback<unknown>): Promise<T> {
+  if (typeof rejected !== 'function') currentTurn()?.promises?.noteFloating(derived)
+  return derived
 }
 
 /**

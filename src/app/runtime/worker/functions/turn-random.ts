@@ -29,17 +29,12 @@ export class TurnRandom {
     marks.push(this.#mark())
   }
 
-  /** Returns a number in [0, 1), with 53 random bits. */
   number(): number {
-    return Number(this.#draw().readBigUInt64BE() >> 11n) / 2 ** 53
+    return fractionOf(this.#draw())
   }
 
-  /** Returns a UUID of version 4, whose fixed bits are set as in RFC 9562. */
   uuid(): string {
-    const bytes = this.#draw()
-    bytes[6] = (bytes.readUInt8(6) & 0x0f) | 0x40
-    bytes[8] = (bytes.readUInt8(8) & 0x3f) | 0x80
-    return bytes.toString('hex', 0, 16).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+    return uuidOf(this.#draw(), 4)
   }
 
   #draw(): Buffer {
@@ -51,6 +46,18 @@ export class TurnRandom {
   #mark(): string {
     return `${MARK_PREFIX}${this.#seed}:${this.#count}`
   }
+}
+
+/** Returns a number in [0, 1), made of 53 bits. */
+export function fractionOf(bytes: Buffer): number {
+  return Number(bytes.readBigUInt64BE() >> 11n) / 2 ** 53
+}
+
+/** Returns a UUID, whose fixed bits are set as in RFC 9562. */
+export function uuidOf(bytes: Buffer, version: 4 | 7): string {
+  bytes[6] = (bytes.readUInt8(6) & 0x0f) | (version << 4)
+  bytes[8] = (bytes.readUInt8(8) & 0x3f) | 0x80
+  return bytes.toString('hex', 0, 16).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 }
 
 /** Describes a change in the number of values that a turn draws, which would shift the later ones, or returns null. */

@@ -48,11 +48,10 @@ export const PROGRAMS: Record<string, (ctx: Context) => Promise<unknown>> = {
     await sleep('month', '20s')
     return billed
   },
-  'a wait that loses a race, and is awaited later': async (ctx) => {
+  'a wait that loses a race, and is awaited again': async (ctx) => {
     const paused = ctx.waitForSignal('pause')
     const first = await Promise.race([paused, Promise.resolve('nothing yet')])
-    await ctx.sleep('month', '20s')
-    return [first, await paused]
+    return [first, ...(await Promise.all([paused, ctx.sleep('month', '20s').then(() => 'slept')]))]
   },
   'a timeout that is left behind': async (ctx) => {
     const limit = async () => {

@@ -26,18 +26,18 @@ export const REPORTED: readonly ReportedDifference[] = [
   },
   {
     title: 'a failure that nothing handles',
-    rule: 'An unhandled rejection ends nothing',
+    rule: 'An unhandled rejection does not end the process',
     program({ call, fail }) {
       void fail('mail')
       return call('ship', 2)
     },
-    report: /step mail failed.*mail failed/,
+    report: /mail failed/,
   },
   {
     title: 'a failure after the return',
-    rule: 'An unhandled rejection ends nothing',
+    rule: 'An unhandled rejection does not end the process',
     program: async ({ fail }) => void fail('mail'),
-    report: /step mail failed.*mail failed/,
+    report: /mail failed/,
   },
   {
     title: 'I/O outside a step',
@@ -52,14 +52,12 @@ export const REPORTED: readonly ReportedDifference[] = [
     report: /do not use ctx inside a step/,
   },
   ...Object.entries({
-    'Date.now': () => Date.now(),
-    'Math.random': () => Math.random(),
     setTimeout: () => setTimeout(() => {}),
     setInterval: () => clearInterval(setInterval(() => {})),
     'AbortSignal.timeout': () => AbortSignal.timeout(1),
   }).map(([name, use]) => ({
     title: `${name} outside a step`,
-    rule: 'Clocks, timers and random values are not replayed',
+    rule: 'Timers are not replayed',
     program: async () => void use(),
     report: new RegExp(`called ${name}\\(\\) outside a step`),
     isDevelopmentOnly: true as const,

@@ -1,0 +1,172 @@
+/**
+ * Lets a workflow function use the global clock and random functions between its steps (decision 0125), and tells its
+ * execution about native races.
+ *
+ * The functions are wrapped when this module is loaded, because packages such as `uuid` copy them as they are loaded. A
+ * wrapper acts only in the async context of a function, and only during that function's turn. A turn runs no timer and no
+ * I/O, so a timer or a socket that a library has made in a turn calls the originals, like all other code.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import crypto from 'node:crypto'
+import { syncBuiltinESMExports } from 'node:module'
+import { bestEffort } from '../../../../common/base/best-effort.js'
+import { processWide } from '../../../../common/base/process-wide.js'
+import { sharedSwitch } from '../../base/shared-switch.js'
+import type { AnyFunction, Surroundings, TurnValues } from './surroundings.js'
+
+/** A call of a wrapped function. */
+interface Call {
+  readonly args: unknown[]
+  readonly wrapper: AnyFunction
+  readonly original: (...args: unknown[]) => unknown
+}
+
+const NS_PER_MS = 1_000_000n
+const NS_PER_SECOND = 1_000_000_000n
+
+/** All copies of the SDK share this, as they share the functions that are wrapped. */
+const shared = processWide('turnGlobals', {
+  current: new AsyncLocalStorage<Surroundings | undefined>(),
+  nativeRace: Promise.race.bind(Promise),
+  isWrapped: false,
+  openTurns: 0,
+})
+
+/** `Promise.race` for the runtime's own races, which are no concern of `NativeRaces`. */
+export const { nativeRace } = shared
+
+/** Returns the surroundings of the function whose turn is running the caller, if any. */
+export function currentTurn(): Surroundings | undefined {
+  const surroundings = shared.openTurns === 0 ? undefined : shared.current.getStore()
+  return surroundings?.isInTurn ? surroundings : undefined
+}
+
+/** Runs the action that begins a turn, and surrounds all the code that it starts. Returns a function that ends the turn. */
+export function beginTurn(surroundings: Surroundings, action: () => void): () => void {
+  surroundings.isInTurn = true
+  shared.openTurns++
+  const releases = [surroundings.values && holdDate(), surroundings.promises?.watch(), surroundings.timers?.watch()]
+  shared.current.run(surroundings, action)
+  return () => {
+    surroundings.isInTurn = false
+    shared.openTurns--
+    for (const release of releases) release?.()
+  }
+}
+
+/** Runs code that a function calls, but that does not belong to it, such as the host's logger. */
+export function unwatched<T>(action: () => T): T {
+  return shared.current.getStore() === undefined ? action() : shared.current.run(undefined, action)
+}
+
+/**
+ * Replaces `Date` for as long as a turn needs it. Unlike the functions, it is put back, because other code may compare it
+ * by identity.
+ */
+const holdDate = sharedSwitch('turnDate', () => {
+  const original = Date
+  const replacement = new Proxy(original, {
+    apply: (target) => (nowInTurn() === undefined ? target() : String(new target(nowInTurn()!))),
+    construct: (target, args, newTarget) =>
+      Reflect.construct(target, args.length === 0 ? [nowInTurn() ?? target.now()] : args, newTarget),
+  })
+  const install = (type: DateConstructor) => {
+    Reflect.set(globalThis, 'Date', type)
+    Reflect.set(original.prototype, 'constructor', type)
+  }
+  install(replacement)
+  return () => install(original)
+})
+
+function nowInTurn(): number | undefined {
+  return currentTurn()?.values?.nowMs()
+}
+
+/** A function that this runtime lacks, or does not let us replace, stays as it is. */
+function wrap(holder: object, name: string, inTurn: (turn: Surroundings, call: Call) => unknown): void {
+  const apply = (target: AnyFunction, self: unknown, args: unknown[]): unknown => {
+    const turn = currentTurn()
+    if (turn === undefined) return Reflect.apply(target, self, args)
+    return inTurn(turn, { args, wrapper: apply, original: (...given) => Reflect.apply(target, self, given) })
+  }
+  bestEffort(() => Reflect.set(holder, name, new Proxy(Reflect.get(holder, name), { apply })))
+}
+
+function replace(holder: object, name: string, inTurn: (values: TurnValues, call: Call) => unknown): void {
+  wrap(holder, name, ({ values }, call) => (values === undefined ? call.original(...call.args) : inTurn(values, call)))
+}
+
+function wrapTemporal(): void {
+  const { Now } = Temporal
+  const instantOf = (values: TurnValues) => Temporal.Instant.fromEpochMilliseconds(Math.floor(values.nowMs()))
+  const zonedOf = (values: TurnValues, { args: [zone = Now.timeZoneId()] }: Call) =>
+    instantOf(values).toZonedDateTimeISO(zone as string)
+  replace(Now, 'instant', instantOf)
+  replace(Now, 'zonedDateTimeISO', zonedOf)
+  replace(Now, 'plainDateISO', (values, call) => zonedOf(values, call).toPlainDate())
+  replace(Now, 'plainDateTimeISO', (values, call) => zonedOf(values, call).toPlainDateTime())
+  replace(Now, 'plainTimeISO', (values, call) => zonedOf(values, call).toPlainTime())
+}
+
+function wrapClocks(): void {
+  const uptimeNsOf = (values: TurnValues) => BigInt(values.uptimeMs()) * NS_PER_MS
+  replace(Date, 'now', (values) => values.nowMs())
+  replace(performance, 'now', (values) => values.uptimeMs())
+  replace(process, 'uptime', (values) => values.uptimeMs() / 1_000)
+  replace(process.hrtime, 'bigint', uptimeNsOf)
+  replace(process, 'hrtime', (values, { args: [since = [0, 0]] }) => {
+    const [seconds, nanoseconds] = since as [number, number]
+    const ns = uptimeNsOf(values) - BigInt(seconds) * NS_PER_SECOND - BigInt(nanoseconds)
+    return [Number(ns / NS_PER_SECOND), Number(ns % NS_PER_SECOND)]
+  })
+  const formats = Intl.DateTimeFormat.prototype
+  replace(formats, 'formatToParts', (values, { args: [date], original }) => original(date ?? values.nowMs()))
+  // `format` is a getter, which returns a bound function.
+  const { get } = Object.getOwnPropertyDescriptor(formats, 'format')!
+  Reflect.defineProperty(formats, 'format', {
+    get(this: Intl.DateTimeFormat) {
+      const format: (date?: unknown) => string = get!.call(this)
+      return currentTurn() === undefined ? format : (date: unknown = nowInTurn()) => format(date)
+    },
+  })
+}
+
+function wrapRandomValues(): void {
+  replace(Math, 'random', (values, { wrapper }) => values.number(wrapper))
+  replace(crypto, 'randomUUID', (values, { wrapper }) => values.uuid(wrapper))
+  replace(crypto.webcrypto, 'randomUUID', (values, { wrapper }) => values.uuid(wrapper))
+  replace(crypto, 'randomUUIDv7', (values, { wrapper }) => values.uuidV7(wrapper))
+  replace(crypto, 'randomInt', (values, { args, wrapper, original }) => {
+    const callback = args.find((each) => typeof each === 'function')
+    const bounds = args.filter((each) => each !== callback && each !== undefined) as number[]
+    // This throws if the bounds are invalid.
+    original(...bounds)
+    const value = values.integer(wrapper, { min: bounds.length > 1 ? bounds[0]! : 0, max: bounds.at(-1)! })
+    return callback === undefined ? value : process.nextTick(callback, undefined, value)
+  })
+  const refuse = (holder: object, name: string) =>
+    replace(holder, name, (values, { args, original }) => {
+      values.refuseBytes(`crypto.${name}()`)
+      // A library may be filling a pool for the whole process, so it still gets real bytes.
+      return unwatched(() => original(...args))
+    })
+  refuse(crypto.webcrypto, 'getRandomValues')
+  for (const name of ['randomBytes', 'randomFill', 'randomFillSync', 'generateKeySync', 'generateKeyPairSync'])
+    refuse(crypto, name)
+}
+
+function wrapRaces(): void {
+  for (const name of ['race', 'any']) {
+    wrap(Promise, name, ({ races }, { args: [iterable], original }) =>
+      races === undefined
+        ? original(iterable)
+        : races.start(`Promise.${name}`, iterable as Iterable<unknown>, original),
+    )
+  }
+}
+
+if (!shared.isWrapped) {
+  shared.isWrapped = true
+  for (const install of [wrapClocks, wrapTemporal, wrapRandomValues, wrapRaces, syncBuiltinESMExports])
+    bestEffort(install)
+}

@@ -1,0 +1,206 @@
+/** A run does not complete while a failed step has no handler. */
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import { NonRetryableError, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
+import { checkReplay } from '../../../../src/testing/index.js'
+import { errorOf } from '../entities/fixtures.js'
+import {
+  descriptionWhen,
+  hasStep,
+  PRODUCTION,
+  type Scenario,
+  stepsOf,
+  untilEnded,
+  Wallet,
+  withHost,
+} from './fixtures.js'
+
+type Start = (ctx: WorkflowContext, charge: () => Promise<unknown>) => unknown
+
+/** A provider that takes two seconds, and declines until it is repaired. */
+class Provider {
+  isRepaired = false
+  charges = 0
+  clock!: Scenario['cluster']['clock']
+  readonly charge = async () => {
+    await this.clock.sleep('2s')
+    if (!this.isRepaired) throw new NonRetryableError('declined')
+    this.charges++
+  }
+}
+
+interface Shape {
+  /** How long the function goes on after it has started the charge. */
+  readonly busyMs: number
+  readonly onFailure?: 'fail'
+  readonly continues?: true
+}
+
+function withOrder(start: Start, shape: Shape, check: (scenario: Scenario, provider: Provider) => Promise<void>) {
+  const provider = new Provider()
+  const { busyMs, onFailure, continues } = shape
+  const order = workflow(
+    'order',
+    { shards: 1, ...(onFailure && { onFailure }), output: z.string() },
+    async (ctx, isNext: unknown) => {
+      if (isNext) return 'done'
+      void start(ctx, () => ctx.step('charge', provider.charge))
+      await ctx.sleep('ship', busyMs)
+      return continues ? ctx.continueAsNew(true) : 'done'
+    },
+  )
+  return withHost([order, Wallet], (scenario) => {
+    provider.clock = scenario.cluster.clock
+    return check(scenario, provider)
+  })
+}
+
+const FORGOTTEN = Object.entries<Start>({
+  'the step': (_, charge) => charge(),
+  'a callback': (_, charge) => charge().then(String),
+  'a chain of callbacks': (_, charge) => charge().then(String).finally(String),
+  'a helper': async (_, charge) => void (await charge()),
+  'a helper that returns the step': async (_, charge) => charge(),
+  'a helper that awaits a plain value first': async (_, charge) => {
+    await (undefined as unknown)
+    await charge()
+  },
+  'Promise.all': (_, charge) => Promise.all([charge()]),
+  'ctx.nonCancellable': (ctx, charge) => ctx.nonCancellable(charge),
+})
+
+describe.each([
+  ['before', 10_000],
+  ['after', 10],
+])('a step that fails %s the return', (_, busyMs) => {
+  it.each(FORGOTTEN)('makes the run stuck until it is retried, if %s is not awaited', (_, start) =>
+    withOrder(start, { busyMs }, async ({ app, cluster, hosts }, provider) => {
+      const run = await app.start('order')
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*charge.*declined/)
+      await cluster.clock.sleep('1s')
+      expect(await stepsOf(run)).toContain('charge stuck')
+      await hosts[0]!.restart()
+      provider.isRepaired = true
+      await run.retry()
+      expect(await run.result()).toBe('done')
+      expect(provider.charges).toBe(1)
+    }),
+  )
+
+  it.each(FORGOTTEN)("fails a run with onFailure: 'fail', if %s is not awaited", (_, start) =>
+    withOrder(start, { busyMs, onFailure: 'fail' }, async ({ app }) => {
+      const run = await app.start('order')
+      await expect(run.result()).rejects.toThrow('declined')
+      expect((await run.describe()).status).toBe('failed')
+    }),
+  )
+
+  it('keeps the next round from beginning', () =>
+    withOrder(FORGOTTEN[0]![1], { busyMs, continues: true }, async ({ app }, provider) => {
+      const run = await app.start('order')
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*charge.*declined/)
+      provider.isRepaired = true
+      await run.retry()
+      expect(await run.result()).toBe('done')
+    }))
+
+  it('may be a command', () =>
+    withOrder(
+      (ctx) => ctx.call(Wallet, 'a').add(-1),
+      { busyMs: busyMs === 10 ? 0 : busyMs },
+      async ({ app }) => {
+        expect(await errorOf(app.invoke('order'))).toMatch(/^STUCK.*NO_FUNDS/)
+      },
+    ))
+
+  it.each<[string, Start]>([
+    ['has a catch', (_, charge) => charge().catch(String)],
+    ['has a catch after other callbacks', (_, charge) => charge().then(String).finally(String).catch(String)],
+    ['is in a helper that has a catch', (_, charge) => (async () => await charge())().catch(String)],
+    [
+      'is in a helper that another returns',
+      (_, charge) => (async () => (async () => await charge())())().catch(String),
+    ],
+    ['has lost a race', (_, charge) => Promise.race([(async () => await charge())(), 1])],
+    [
+      'has a catch, while a condition is open',
+      (ctx, charge) => Promise.all([charge(), ctx.condition(() => false)]).catch(String),
+    ],
+    ['has lost ctx.race', (ctx, charge) => ctx.race(charge, () => ctx.sleep('limit', 1))],
+  ])('lets the run return at once, and complete, if it %s', (_, start) =>
+    withOrder(start, { busyMs }, async ({ app, cluster }) => {
+      const startMs = cluster.clock.nowMs()
+      const run = await app.start('order')
+      expect(await run.result()).toBe('done')
+      expect(cluster.clock.nowMs() - startMs).toBeLessThan(busyMs + 1_500)
+      await untilEnded(run)
+      expect((await run.describe()).status).toBe('completed')
+    }),
+  )
+
+  it.each<[string, Start]>([
+    ['Promise.allSettled', (_, charge) => Promise.allSettled([charge()])],
+    [
+      'a helper',
+      async (_, charge) => {
+        try {
+          await charge()
+        } catch {}
+      },
+    ],
+  ])('lets the run complete if %s handles it, and is not awaited', (_, start) =>
+    withOrder(start, { busyMs }, async ({ app }) => expect(await app.invoke('order')).toBe('done')),
+  )
+})
+
+it('a failed child that is not awaited lets its parent complete', () => {
+  const child = workflow('child', { onFailure: 'fail' }, () => Promise.reject(new NonRetryableError('no')))
+  const parent = workflow('parent', async (ctx) => {
+    void ctx.child(child, undefined)
+    await ctx.sleep('pause', '10s')
+    return 'done'
+  })
+  return withHost([parent, child], async ({ app }) => expect(await app.invoke(parent)).toBe('done'))
+})
+
+describe('while a return waits for a step that is not awaited', () => {
+  const effects: string[] = []
+  const slow = task('slow', { maxAttempts: 2, backoff: { initial: '1m' } }, ({ attempt }) => {
+    if (attempt === 1) throw new Error('not yet')
+  })
+  const large = 'x'.repeat(600_000)
+  const order = workflow('order', { shards: 1, output: z.string() }, async (ctx) => {
+    ctx.onSignal('note', () => effects.push('handler'))
+    void ctx.waitForSignal('paid').then(() => effects.push('wait'))
+    void ctx.sleep('later', '10s').then(() => effects.push('sleep'))
+    void ctx.run(slow)
+    return large
+  })
+
+  it('its branches have ended, signals stay unread, and a replay keeps the result', () =>
+    withHost(
+      [order, slow],
+      async ({ app, cluster, hosts }) => {
+        const run = await app.start(order)
+        await descriptionWhen(cluster, run, hasStep('slow', 'retrying'))
+        await run.signal('note', 1)
+        await run.signal('paid', 2)
+        await hosts[0]!.restart()
+        expect(await run.result()).toBe(large)
+        expect(effects).toEqual([])
+        expect((await run.describe()).unreadSignals).toMatchObject([{ name: 'note' }, { name: 'paid' }])
+        await checkReplay(order, await run.journal())
+      },
+      PRODUCTION,
+    ))
+
+  const plain = workflow('plain', { shards: 1 }, async (ctx) => void ctx.run(slow))
+
+  it('the run can be cancelled', () =>
+    withHost([plain, slow], async ({ app, cluster }) => {
+      const run = await app.start(plain)
+      await descriptionWhen(cluster, run, hasStep('slow', 'retrying'))
+      await run.cancel()
+      expect(await errorOf(run.result())).toMatch(/^CANCELLED/)
+    }))
+})
