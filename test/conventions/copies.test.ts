@@ -29,7 +29,12 @@ const STATE_PER_COPY = {
   'never changes once its module has loaded': ['CHECKS'],
   'is always empty, and never compared': ['NOTHING_STORED'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
-  "only the host's copy makes a workflow's ctx": ['calledByContender', 'inspectorSession', 'scopeStorage'],
+  "only the host's copy makes a workflow's ctx": [
+    'calledByContender',
+    'inspectorSession',
+    'reportedPlaces',
+    'scopeStorage',
+  ],
   'another copy would compute the same hashes again': ['occurrencesByList', 'valueHashes'],
   "only the host's copy trims logs and output": ['lastActions', 'lastTrims', 'sinceFreeze'],
   "only the host's copy runs steps": ['chunkErrors'],
@@ -45,7 +50,7 @@ const STATE_PER_COPY = {
   "only the client's copy takes its locks": ['deniedQueues', 'queuesByClient'],
   "only the listener's copy serves its calls": ['principals'],
   "only the app's copy serves its HTTP requests": ['currentRequest', 'waitingCounts'],
-  "a deployed bundle imports the runner's copy": ['onTaskDefined'],
+  "a deployed bundle imports the runner's copy": ['onTaskDefined', 'requireFromApp'],
 }
 
 /** The classes that `instanceof` may test without a brand, by the reason. Others need one from brand.ts. */
@@ -88,6 +93,7 @@ const PRIVATE_ACCESS = {
     'src/app/runtime/worker/functions/step-promise.ts',
     'src/common/access/permissions.ts',
   ],
+  "all copies use the first one's class": ['src/app/process/promise-creators.ts'],
   'an object of another copy simply has no tag': ['src/app/model/entity/isolation/object-tags.ts'],
 }
 

@@ -152,9 +152,9 @@ it('makes the unread files of a running release look read, without taking them f
   time.nowMs = Date.UTC(2030, 0)
   const due = [...timers]
   timers.clear()
-  await Promise.all(due.map((action) => action()))
+  for (const action of due) action()
   for (const name of ['public/logo', 'uploads', 'www', '../node_modules/holdfast'])
-    expect(lstatSync(join(folder, name)).atimeMs, name).toBe(time.nowMs)
+    await expect.poll(() => lstatSync(join(folder, name)).atimeMs, { message: name }).toBe(time.nowMs)
   expect({ folder: await fetch(source, hosts.promise), downloaded }).toEqual({ folder, downloaded: ['logo'] })
   expect(timers.size).toBe(1)
   hosts.resolve()

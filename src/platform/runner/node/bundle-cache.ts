@@ -131,14 +131,17 @@ export class BundleCache {
   /** A running host may read a file, such as an asset, for the first time after weeks. */
   #scheduleRefresh(): void {
     if (this.#isClosed) return
-    const { clock } = this.#deps
-    this.#cancelRefresh ??= clock.setTimer(REFRESH_INTERVAL_MS, async () => {
+    this.#cancelRefresh ??= this.#deps.clock.setTimer(REFRESH_INTERVAL_MS, () => {
       this.#cancelRefresh = undefined
       this.#scheduleRefresh()
-      const now = new Date(clock.wallMs())
-      await markAsRead(this.#libraryLink, now)
-      for (const { folder, users } of [...this.#entries]) if (users > 0) await folder.refreshAccessTimes(now)
+      void this.#refreshAccessTimes()
     })
+  }
+
+  async #refreshAccessTimes(): Promise<void> {
+    const now = new Date(this.#deps.clock.wallMs())
+    await markAsRead(this.#libraryLink, now)
+    for (const { folder, users } of [...this.#entries]) if (users > 0) await folder.refreshAccessTimes(now)
   }
 
   get #libraryLink(): string {

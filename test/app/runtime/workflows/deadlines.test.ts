@@ -49,8 +49,8 @@ describe('result()', () => {
   expensive(it).each<[string, object, RegExp]>([
     ['the function keeps throwing', workflow('flow', bug), /its function failed: TypeError: a bug/],
     ['a step keeps throwing', workflow('flow', (ctx) => ctx.step('pay', bug)), /the step pay failed: TypeError: a bug/],
-    ['too many steps are open', sleepers, /its function failed: .*1,?000/],
-  ])('says at its timeout that %s', (_, flow, cause) =>
+    ['too many steps are open', sleepers, /^STUCK: .*1001 open steps/],
+  ])('says by its timeout that %s', (_, flow, cause) =>
     withHost(
       [flow],
       ({ app }) => expect(app.invoke('flow', null, { timeout: '2s' })).rejects.toThrow(cause),
