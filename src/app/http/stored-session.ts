@@ -15,6 +15,8 @@ interface SessionRequest {
     isPersisted?(): boolean
     reload(done: Callback<void>): void
   }
+  /** Where Passport and most other middleware leave the user that they have looked up. */
+  readonly user?: unknown
   readonly sessionID?: string
   readonly sessionStore: {
     get(id: string, done: Callback<object | null | undefined>): void
@@ -69,7 +71,10 @@ export class StoredSession {
     try {
       const result = await authenticate()
       // What middleware has derived from the session, such as Passport's `user`, is as old as the request.
-      return wasRead || !hasLostLogin(dataOf(this.#original), dataOf(current), caller) ? result : null
+      const { user } = this.#request
+      if (wasRead && user === undefined) return result
+      const namesCaller = (value: string) => isPartOf(caller, value) || valuesOf(user).includes(value)
+      return hasLostLogin(dataOf(this.#original), dataOf(current), namesCaller) ? null : result
     } finally {
       // Express saves a changed session when a stream ends, which would undo what other requests have written since.
       Object.defineProperty(this.#request, 'session', { value: this.#original, writable: true })
@@ -106,12 +111,23 @@ function dataOf(session: object | null): unknown {
   return JSON.parse(JSON.stringify({ ...session, cookie: undefined }))
 }
 
+/** `user-42` has the part `42`, but not `4`, which a counter may well hold. */
+function isPartOf(name: string, part: string): boolean {
+  return new RegExp(`(?<!\\d)${RegExp.escape(part)}(?!\\d)`).test(name)
+}
+
+/** Lists the values by which a session may refer to a user. The `id` of a database model is often a getter. */
+function valuesOf(user: unknown): string[] {
+  const values: unknown[] = typeof user === 'object' && user !== null ? Object.values(user) : [user]
+  return [Object(user).id, ...values].filter((value) => ['string', 'number'].includes(typeof value)).map(String)
+}
+
 /**
  * Whether a field has been cleared, or no longer names the caller. Other changes do not count, because with middleware
  * that writes to the session at each request, two sockets would keep ending each other.
  */
-function hasLostLogin(before: unknown, after: unknown, caller: string): boolean {
+function hasLostLogin(before: unknown, after: unknown, namesCaller: (value: string) => boolean): boolean {
   if (!before || Array.isArray(before)) return false
-  if (typeof before !== 'object') return !after || (String(before) === caller && after !== before)
-  return Object.entries(before).some(([name, value]) => hasLostLogin(value, Object(after)[name], caller))
+  if (typeof before !== 'object') return !after || (after !== before && namesCaller(String(before)))
+  return Object.entries(before).some(([name, value]) => hasLostLogin(value, Object(after)[name], namesCaller))
 }

@@ -19,6 +19,7 @@ const { reauthenticateMs } = gatewayLimits
 interface Native {
   session: { user?: string; visits?: number } & Record<'destroy' | 'regenerate', (done: () => void) => void>
   user?: string | undefined
+  account?: string | undefined
   readonly url: string
 }
 
@@ -53,6 +54,7 @@ async function middleware(native: unknown): Promise<void> {
   passes++
   await ACTIONS[new URLSearchParams(request.url.split('?')[1]).get('do') ?? '']?.(request)
   request.user = request.session?.user
+  request.account = request.user
 }
 
 const FRAMEWORKS: Record<string, (api: HttpHandler) => Promise<Server>> = {
@@ -77,6 +79,9 @@ const FRAMEWORKS: Record<string, (api: HttpHandler) => Promise<Server>> = {
 const SOURCES: Record<string, (native: Native) => string | undefined> = {
   'native.session': (native) => native.session.user,
   'native.user': (native) => native.user,
+  'a part of the name': (native) => native.account && `${native.account}@example.com`,
+  'a name that the session lacks': (native) => native.user?.toUpperCase(),
+  'both native.session and native.user': (native) => native.session && native.user,
 }
 
 async function serve(framework: string, source: string) {
@@ -96,15 +101,16 @@ async function logIn(framework: string, source: string) {
   await login.text()
   const headers = { cookie: login.headers.get('set-cookie')!.split(';')[0]! }
   const page = connectPage(url, { headers })
-  expect(await page.whoAmI()).toBe('ann')
+  expect(await page.whoAmI()).toMatch(/^ann/i)
   const act = async (action: string) => (await fetch(`${url}/?do=${action}`, { headers })).text()
   const openStream = () => fetch(`${url}/cart/shared/count`, { headers: { ...headers, ...STREAM } })
   return { ...page, authenticate, act, openStream }
 }
 
-const SETUPS = Object.keys(FRAMEWORKS).flatMap((name) => Object.keys(SOURCES).map((source) => [name, source] as const))
+const setupsOf = (sources: string[]) =>
+  Object.keys(FRAMEWORKS).flatMap((name) => sources.map((source) => [name, source] as const))
 
-describe.each(SETUPS)('in %s, a login from %s', (framework, source) => {
+describe.each(setupsOf(Object.keys(SOURCES)))('in %s, a login from %s', (framework, source) => {
   const LOGOUTS = ['destroy', 'regenerate', 'clear', 'switch']
 
   it.each(LOGOUTS)('no longer runs the commands of a socket after "%s"', async (action) => {
@@ -112,7 +118,9 @@ describe.each(SETUPS)('in %s, a login from %s', (framework, source) => {
     await act(action)
     await expect(whoAmI()).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   })
+})
 
+describe.each(setupsOf(['native.session', 'native.user']))('in %s, a login from %s', (framework, source) => {
   it.each(['destroy', 'clear'])('loses its watches and event streams after "%s"', async (action) => {
     const { client, act, openStream } = await logIn(framework, source)
     await new Promise((resolve) => client.entity('cart', 'shared').watch('count', resolve, { onError() {} }))
