@@ -111,12 +111,12 @@ export function startRun(
 
 /**
  * Queues or skips the due occurrences. The latest is *current* unless it counts as missed, and only it is subject to
- * `overlap` here.
+ * `overlap` here. `wasInTime` says that it is late only because it has waited for an open run.
  */
-export function enqueue(ctx: SchedulerContext, name: string, due: readonly number[]): void {
+export function enqueue(ctx: SchedulerContext, name: string, due: readonly number[], { wasInTime = false } = {}): void {
   const { catchUp, overlap, queued } = requireSchedule(ctx.state, name)
   const latest = due.at(-1)!
-  const hasCurrent = catchUp === 'latest' || ctx.nowMs - latest <= LATE_AFTER_MS
+  const hasCurrent = wasInTime || catchUp === 'latest' || ctx.nowMs - latest <= LATE_AFTER_MS
   const missed = hasCurrent ? due.slice(0, -1) : [...due]
   const toQueue = catchUp === 'all' ? missed : []
   skip(ctx, name, missed.length - toQueue.length, MISSED)

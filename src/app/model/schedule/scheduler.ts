@@ -162,7 +162,7 @@ function define(ctx: SchedulerContext, definition: Schedule): void {
   } else if (old.queued.length > 0 && (old.overlap !== overlap || old.catchUp !== catchUp)) {
     const queued = [...old.queued]
     ctx.emit('defined', { ...definition, queued: [] })
-    enqueue(ctx, name, queued)
+    enqueue(ctx, name, queued, { wasInTime: old.catchUp === 'none' })
     startQueued(ctx, name)
   } else ctx.emit('defined', definition)
 }

@@ -88,6 +88,16 @@ describe('overlap', () => {
       expect([running.length, queued.length, skipped]).toEqual(AFTER_ONE_QUEUED[to])
     }),
   )
+
+  it('does not count an occurrence as missed because it has waited for an open run', () =>
+    withChange(
+      { from: { overlap: 'queue', catchUp: 'none' }, to: { overlap: 'allow', catchUp: 'none' }, way: 'a deploy' },
+      async (fixture, replace) => {
+        await pass(fixture, 9)
+        await replace()
+        expect(await statusOf(fixture.app)).toMatchObject({ started: 2, queued: [] })
+      },
+    ))
 })
 
 describe('catchUp', () => {
