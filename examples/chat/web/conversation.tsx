@@ -4,6 +4,7 @@ import { type Dispatch, type KeyboardEvent, type SetStateAction, useSyncExternal
 import { hasApprovedCall } from '../durable/stream.js'
 import { useDurableChat } from '../durable/use-durable-chat.js'
 import { client } from './client.js'
+import { keepDuring } from './draft.js'
 import { Message } from './message.js'
 
 const NEW_CHAT = { messages: [], turn: 0, runId: '' }
@@ -44,7 +45,11 @@ export function Conversation({ id, draft, setDraft, problem, setProblem }: Props
   const stored = isNew ? NEW_CHAT : view.value
   const { messages, sendMessage, regenerate, stop, addToolApprovalResponse, isBusy } = useDurableChat({
     stored,
-    entity,
+    entity: {
+      ask: (questionId, text) => keepDuring(entity.ask(questionId, text), questionId, text),
+      regenerate: (questionId) => entity.regenerate(questionId),
+      stop: () => entity.stop(),
+    },
     getRun: (runId) => client.getRun('answer', runId),
     onError(error, unsent) {
       const isTooLong = unsent !== undefined && unsent.trim().length > 8_000

@@ -4,6 +4,9 @@ import { StrictMode, useEffect, useState, useSyncExternalStore } from 'react'
 import { createRoot } from 'react-dom/client'
 import { client, user } from './client.js'
 import { Conversation } from './conversation.js'
+import { useDraft, wasInterrupted } from './draft.js'
+
+const INTERRUPTED = 'Your question may not have arrived. If it is not in the conversation, send it again.'
 
 const newChatName = () => crypto.getRandomValues(new BigUint64Array(1))[0]!.toString(36)
 
@@ -21,9 +24,9 @@ function App() {
   const chats = client.lists('chat')
   const { value } = useView(chats, 'mine')
   // The draft outlives its conversation, so a question that a full one has refused can be asked in a new one.
-  const [draft, setDraft] = useState('')
+  const [draft, setDraft] = useDraft()
   // So does a problem: a question can fail after the user has opened another conversation.
-  const [problem, setProblem] = useState('')
+  const [problem, setProblem] = useState(wasInterrupted ? INTERRUPTED : '')
   useEffect(() => onHashChange(() => setProblem('')), [])
   return (
     <>
