@@ -177,6 +177,20 @@ describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () 
     expect(await page.textContent('#error')).toBe('')
   })
 
+  it.each(SCREENS)('approves and kills once for each double click on a $screen', async ({ screen, viewport }) => {
+    const before = events().length
+    await page.setViewportSize(viewport)
+    await page.goto(`${url}/?user=${screen}-buyer@acme`)
+    await page.click('#send')
+    await doubleClick(page.locator('#approve'))
+    await page.locator('#send:enabled').waitFor()
+    expect(events().slice(before)).toEqual(['refund'])
+    expect(await page.textContent('#error')).toBe('')
+    await page.evaluate('window.posts = []; window.fetch = (path) => posts.push(path)')
+    await doubleClick(page.locator('#kill'))
+    expect(await page.evaluate('posts')).toEqual(['/kill-host'])
+  })
+
   it('logs two first tabs in one after the other', async () => {
     const visitor = await browser.newContext()
     onTestFinished(() => visitor.close())

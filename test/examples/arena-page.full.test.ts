@@ -141,6 +141,12 @@ describe.skipIf(CHROMIUM === undefined)("the arena's page (needs Chromium)", () 
     const { page } = await ArenaTab.open(guest, url)
     const posts: string[] = []
     page.on('request', (request) => request.method() === 'POST' && posts.push(new URL(request.url()).pathname))
+    const calls: string[] = []
+    page.on('websocket', (socket) =>
+      socket.on('framesent', ({ payload }) =>
+        calls.push(...(String(payload).match(/(?<=")(play|cancel)(?=")/g) ?? [])),
+      ),
+    )
     await page.fill('#name', screen)
     await doubleClick(page.locator('#enter'))
     await page.locator('#play').waitFor()
@@ -150,7 +156,10 @@ describe.skipIf(CHROMIUM === undefined)("the arena's page (needs Chromium)", () 
     expect(posts).toEqual(['/login', '/logout'])
     await page.click('#enter')
     await doubleClick(page.locator('#play'), () => page.hover('#cancel'))
-    await page.locator('#scores li').first().waitFor()
+    await doubleClick(page.locator('#again'), () => page.hover('#cancel'))
+    await doubleClick(page.locator('#cancel'), () => page.hover('#play'))
+    await page.locator('#play').waitFor()
+    expect(calls).toEqual(['play', 'play', 'cancel'])
     expect(await page.textContent('#error')).toBe('')
   })
 

@@ -96,6 +96,26 @@ describe.skipIf(CHROMIUM === undefined)('the page of the template webhooks (need
     const endpoints = () => expect.poll(() => page.locator('#endpoints tr').count(), LONG_WAIT)
     beforeAll(() => page.setViewportSize(viewport))
 
+    it('signs in with a double click, which reaches nothing behind the form', async () => {
+      const visitor = await browser.newPage({ viewport })
+      onTestFinished(() => visitor.close())
+      const methods = new Set<string>()
+      // Under `holdfast dev`, the service itself asks for no key.
+      await visitor.route(/\/(deliveries|account)/, (route) => {
+        methods.add(route.request().method())
+        return route.request().headers().authorization === 'Bearer key'
+          ? route.fallback()
+          : route.fulfill({ status: 401 })
+      })
+      await visitor.goto(url)
+      await visitor.fill('#key', 'key')
+      await expectToFit(visitor, 'webhooks-login')
+      await doubleClick(visitor.getByText('Sign in'), () => visitor.getByText('Remove').first().hover())
+      await visitor.waitForResponse(/deliveries/)
+      expect([...methods]).toEqual(['GET'])
+      expect(await visitor.textContent('#error')).toBe('')
+    })
+
     it('acts once for each double click', async () => {
       const posts: string[] = []
       page.on('request', (request) => request.method() === 'POST' && posts.push(request.url().split('/').at(-1)!))
