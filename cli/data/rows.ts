@@ -77,7 +77,7 @@ function expiryOf(members: ReadonlyMap<string, string>): { expiresAt?: number } 
   const expiresAt = Number(text)
   const latest = Date.now() + DURATION_MS_MAX + CLOCK_OFFSET_MS_MAX
   if (Number.isInteger(expiresAt) && expiresAt >= EXPIRES_AT_MIN && expiresAt <= latest) return { expiresAt }
-  const expected = 'expected milliseconds since the Unix epoch, at most 100 years ahead'
+  const expected = 'expected milliseconds since the Unix epoch, as an integer, at most 100 years ahead'
   const advice = 'multiply seconds by 1000, and leave it out for a key that does not expire'
   throw invalidRow(`"expiresAt" is ${text.slice(0, 40)}: ${expected}; ${advice}`)
 }
