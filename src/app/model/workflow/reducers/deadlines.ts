@@ -7,7 +7,7 @@
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
 import type { StepSpec } from '../graphs/graph.js'
-import { keepsRulesOf09, type RunState } from '../state/run.js'
+import { type FunctionRun, keepsRulesOf09, type RunState } from '../state/run.js'
 import type { StepState } from '../state/step.js'
 
 /** A signal that meets the ending of a function may still go before an outcome that is at most this old. */
@@ -27,10 +27,16 @@ export function deadlineOfWait({ spec, startedAt, updatedAt }: StepState): numbe
  * Returns the time up to which signals may overtake the outcome of a step, if the function would end on that outcome. A
  * signal that has missed a deadline has not met the ending if that comes much later, and a prompt run would have rejected it.
  */
-export function offerLimitOf(run: RunState, step: StepState, nowMs: number): number {
+export function offerLimitOf(run: FunctionRun, step: StepState, nowMs: number): number {
   const endedAt = step.spec.ms === undefined ? step.updatedAt : deadlineOfWait(step)
-  if (nowMs <= endedAt + CLOSE_CALL_MS) return nowMs
+  if (nowMs <= endedAt + CLOSE_CALL_MS && !hadLateSignal(run, step)) return nowMs
   return endedAt + (step.spec.ms === undefined ? CLOSE_CALL_MS : graceMsOf(run))
+}
+
+/** Whether a signal that had missed the date of a wait was queued before that wait began, and so has met no ending. */
+function hadLateSignal(run: FunctionRun, { spec: { notBefore }, asked }: StepState): boolean {
+  if (!keepsRulesOf09(run) || notBefore === undefined || asked === undefined) return false
+  return run.function.signals.some(({ at }) => notBefore < at && at <= asked.at)
 }
 
 /** If the date of a wait has passed, returns the time up to which signals still go before it. */

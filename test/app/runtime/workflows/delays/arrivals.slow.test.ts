@@ -78,20 +78,23 @@ describe.each([
     })
   })
 
-  it(`an approval that is two seconds late for a date that the run reaches afterwards is ${late}`, () => {
-    const handler = async (ctx: Ctx) => {
-      const due = new Date(ctx.nowMs + 10_000)
-      await ctx.sleep('prepare', '13s')
-      const verdict = verdictOf(await ctx.waitForSignal('approve', { timeout: due }))
-      return ctx.step('tell', () => verdict)
-    }
-    return withFlow(handler, async (setup) => {
-      const run = await startIn(format, setup, () => setup.app.start('flow'))
-      await setup.cluster.clock.sleep((await run.describe()).startedAt + 12_000 - setup.app.nowMs())
-      await run.signal('approve', true)
-      expect(await run.result()).toBe(late)
-    })
-  })
+  it.each(['goes on', 'ends'])(
+    `one that is as late for a date that the run reaches afterwards is ${late} if it %s`,
+    (then) => {
+      const handler = async (ctx: Ctx) => {
+        const due = new Date(ctx.nowMs + 10_000)
+        await ctx.sleep('prepare', '13s')
+        const verdict = verdictOf(await ctx.waitForSignal('approve', { timeout: due }))
+        return then === 'ends' ? verdict : ctx.step('tell', () => verdict)
+      }
+      return withFlow(handler, async (setup) => {
+        const run = await startIn(format, setup, () => setup.app.start('flow'))
+        await setup.cluster.clock.sleep((await run.describe()).startedAt + 12_000 - setup.app.nowMs())
+        await run.signal('approve', true)
+        expect(await run.result()).toBe(late)
+      })
+    },
+  )
 
   const RIVALS: Record<string, (ctx: Ctx, end: Date) => Promise<unknown>> = {
     'a later date': (ctx, end) => ctx.sleep('end', end),
