@@ -42,7 +42,7 @@ export async function buildForOwner(
     deploy,
   }: { readonly ports: AppPorts; readonly values: RunValues; readonly deploy: Deploy | undefined },
   { type, id, task, code }: { type: string; id: string; task: string; code: WorkflowDefinition },
-  { input, isParsed, child, messages }: StartToBuild,
+  { input, isParsed, keepsRulesOf09 = false, child, messages }: StartToBuild,
 ): Promise<BuiltByWorker> {
   const build = (value: unknown) =>
     callSchema(ports, { type, id, task }, () => {
@@ -52,7 +52,7 @@ export async function buildForOwner(
     })
   const buildStart = async (): Promise<BuiltStart> => {
     if (!isLargeValue(input)) return { input: undefined, ...(await build(input)) }
-    const large = await buildFromLargeInput(values, { type, id, reference: input, child }, build)
+    const large = await buildFromLargeInput(values, { type, id, reference: input, child, keepsRulesOf09 }, build)
     return { input: large.input, ...large.built }
   }
   let outcome: ParseOutcome

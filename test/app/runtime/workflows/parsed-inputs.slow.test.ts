@@ -1,12 +1,15 @@
 /** A run keeps only what its input schema has returned, and its keys depend on neither that nor the order of properties. */
+import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { fn, graph, NonRetryableError, type TaskContext, task, workflow } from '../../../../src/app/index.js'
-import { errorOf, take } from '../entities/fixtures.js'
+import { errorOf, take, upTo } from '../entities/fixtures.js'
+import { KiB, textOf } from '../graphs/large-fixtures.js'
 import { type Scenario, startIn, withHost } from './fixtures.js'
 
 const SENT = { user: 'ann', password: 'hunter2', card: '4242-4242' }
 const SECRETS = /hunter2|4242-4242/
+const LARGE = textOf(200 * KiB)
 let salt = 0
 /** It rejects its own output, and never returns the same one twice. */
 const input = z.object({ user: z.string(), password: z.string().transform(() => ++salt) })
@@ -50,6 +53,55 @@ describe.each(Object.entries(KINDS))('a run of a %s', (_, define) => {
       expect(accounts[1]).toEqual(storesSent ? { user: 'ann', password: expect.any(Number) } : accounts[0])
       expect(SECRETS.test(await storedText(scenario))).toBe(storesSent)
     })
+  })
+})
+
+it.each([
+  ['workflow', 10],
+  ['graph', 10],
+  ['fn', 9],
+] as const)(
+  'the upload of a large input to a %s is deleted, unless its format, %d, parses it again',
+  (kind, format) => {
+    const accounts: unknown[] = []
+    const failOnce: Work = (_step, account) => {
+      if (accounts.push(account) === 1) throw new NonRetryableError('declined')
+    }
+    return withHost(KINDS[kind](failOnce), async (scenario) => {
+      const start = (password: string) => scenario.app.start('flow', { ...SENT, password, user: LARGE }, { id: 'a' })
+      const run = await startIn(format, scenario, () => start(SENT.password))
+      await errorOf(run.result())
+      await start(SENT.password)
+      expect(await errorOf(start('other'))).toMatch(/ALREADY_STARTED/)
+      await scenario.cluster.clock.sleep('18m')
+      expect(SECRETS.test(await storedText(scenario))).toBe(format === 9)
+      await run.restart(undefined, { force: true })
+      await scenario.app.getRun('flow', 'a').result()
+      await start(SENT.password)
+      expect(isDeepStrictEqual(accounts[1], accounts[0])).toBe(format === 10)
+    })
+  },
+)
+
+it('a graph keeps an upload that its task needs, whatever its schema returns', () => {
+  const measure = task('measure', (_, text: string) => text.length)
+  const graphOf = <Parsed>(name: string, parse: (text: string) => Parsed, textIn: (parsed: Parsed) => string) =>
+    graph(name, { shards: 1, input: z.string().transform(parse) }, (w, parsed) =>
+      w.after(w.sleep('18m')).run(measure, textIn(parsed as Parsed)),
+    )
+  const flows = [
+    graphOf('equal', String, String),
+    graphOf('wrapped', (text) => [text], String),
+    graphOf(
+      'unstorable',
+      (text) => () => text,
+      (read) => read(),
+    ),
+  ]
+  return withHost([...flows, measure], async ({ app }) => {
+    const runs = await Promise.all(flows.map(({ type }) => app.start(type, LARGE)))
+    const results = await Promise.all(runs.map((run) => run.result({ timeout: '30m' })))
+    expect(results).toEqual(flows.map(() => LARGE.length))
   })
 })
 
@@ -102,7 +154,7 @@ describe('two histories of one app', () => {
   /** Each simulation has the same seed, and so the same salt, like a cluster and its restored copy. */
   async function keysOf(flow: object, sent: object, format = 10): Promise<string[]> {
     keys = []
-    await withHost([flow, pay, child], async (scenario) => {
+    await withHost([flow, pay, child].flat(), async (scenario) => {
       await startIn(format, scenario, () => scenario.app.invoke('flow', sent, { id: 'a' }))
     })
     return keys.toSorted()
@@ -113,6 +165,31 @@ describe('two histories of one app', () => {
     expect(await keysOf(flow, { b: 2, a: 1 })).toEqual(first)
     expect(await keysOf(flow, { a: 2, b: 1 })).not.toEqual(first)
     expect(new Set(first).size).toBe(first.length)
+  })
+
+  it.each(Object.entries(FLOWS))('give %s the same keys in any order of a large input', async (_, flow) => {
+    const first = await keysOf(flow, { a: 1, b: LARGE })
+    expect(await keysOf(flow, { b: LARGE, a: 1 })).toEqual(first)
+    expect(await keysOf(flow, { a: 2, b: LARGE })).not.toEqual(first)
+  })
+
+  it('give the items of a map the same keys if their list has grown too large for its run', async () => {
+    const flowOf = (last: string) =>
+      workflow('flow', (ctx, _order: unknown) => ctx.map(child, [{ b: 2, a: 1 }, { a: 1, b: 2 }, { b: 3, a: 1 }, last]))
+    const [small, large] = [await keysOf(flowOf(''), {}), await keysOf(flowOf(textOf(300 * KiB)), {})]
+    expect(new Set(large).size).toBe(4)
+    expect(small.filter((key) => large.includes(key))).toHaveLength(3)
+  })
+
+  it('give a task the same key whether or not its argument has been moved out of a full run', async () => {
+    const load = task('load', (_, n: number, length: number) => ({ text: textOf(length, n), id: n }))
+    const flowOf = (others: number) =>
+      graph('flow', (w, _order: unknown) => {
+        const order = w.run(load, 0, 200 * KiB)
+        const rest = upTo(others).map((n) => w.after(order).run(load, n + 1, 150 * KiB))
+        return w.after(order, ...rest).run(pay, order)
+      })
+    expect(await keysOf([flowOf(4), load], {})).toEqual(await keysOf([flowOf(0), load], {}))
   })
 
   it('keep the keys of format 9, which depend on that order', async () => {

@@ -15,7 +15,7 @@ export class LargeStarts {
   /** Builds the graph from the loaded input, as the command would. `child` is given for a child run. */
   readonly build: (
     input: unknown,
-    start: { version: number | undefined; child: ChildOptions | undefined },
+    start: { version: number | undefined; child: ChildOptions | undefined; isParsed: boolean },
   ) => BuiltGraph
   #prepared: PreparedStart | null = null
 
@@ -38,16 +38,9 @@ export class LargeStarts {
   }
 
   /** Returns the input in the form that the run holds. If it is large and the run is new, also returns its graph. */
-  resolve(
-    { state: { run } }: RunContext,
-    given: unknown,
-    kind: 'root' | 'child',
-  ): { input: unknown; built?: BuiltGraph } {
-    if (!isLargeValue(given)) return { input: given }
-    // The run exists, so this start only has to be compared with it. A child may have stored its input in another form
-    // than the given reference. But a parent never repeats a start with a different input, so return the stored one,
-    // which compares as equal.
-    if (run !== undefined) return { input: kind === 'child' ? run.input : given }
+  resolve({ state: { run } }: RunContext, given: unknown): { input: unknown; built?: BuiltGraph } {
+    // If the run exists, this start only has to be compared with it.
+    if (!isLargeValue(given) || run !== undefined) return { input: given }
     const prepared = this.#prepared
     this.#prepared = null
     if (prepared === null)

@@ -9,7 +9,7 @@
  * - Made by the root: `[workflow, id, startedAt, round]`. The round is 0 for a graph.
  * - Made by a child: its parent's scope, followed by the child's own `workflow, id, round`. For example, `['order',
  *   'o-1', 1700000000000, 0, 'ship', 's-1', 0]`.
- * - The root's input, and the values that were copied from it into the run's graph:
+ * - The root's input as it was uploaded and parsed, and the values that were copied from it into the run's graph:
  *   `[workflow, id, 'input', hashOfInput]`.
  *
  * A periodic sweep deletes a value once the innermost existing run of its scope has dropped that round, or none exists.
@@ -63,6 +63,8 @@ export interface LargeValue {
     readonly bytes: number
     /** Set for an array, so that a map can start a child for each item without loading it. */
     readonly length?: number
+    /** What `hashInAnyOrder` gives for the content, so that a cause does not depend on whether that is stored apart. */
+    readonly sortedHash?: string
     /** The value consists of the results of a map, and `key` names their last `ResultPage`. */
     readonly isPaged?: true
     /** The hash of those results. */
@@ -131,7 +133,8 @@ export function lengthOf(value: unknown): number | undefined {
 /** Returns an item of a list. If the list is stored apart, returns a reference to the item, and loads nothing. */
 export function itemAt(list: unknown, item: number): unknown {
   if (!isLargeValue(list)) return (list as unknown[])[item]
-  return { $largeValue: { ...list.$largeValue, item } }
+  const { sortedHash: _, ...stored } = list.$largeValue
+  return { $largeValue: { ...stored, item } }
 }
 
 /**

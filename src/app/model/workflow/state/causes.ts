@@ -137,7 +137,7 @@ export function childCauseOf(
     earlierOccurrences: map.spec.earlierOccurrences?.[item] ?? 0,
   }
   const list = inputValue(run, map.spec.inputs[0]!)
-  if (!Array.isArray(list)) return { mapCause }
+  if (!Array.isArray(list)) return { mapCause, ...order }
   return {
     inheritedCause: itemCauseOf(mapCause, occurrencesIn(list, (each) => hashForCause(run, each))[item]!),
     ...order,

@@ -2,8 +2,9 @@ import type { Call, EntityMachine } from '../../../model/entity/machine.js'
 import { decode, encode } from '../../../model/entity/values/values.js'
 import { functionTaskId, isTask, taskId } from '../../../model/workflow/api/task.js'
 import { acceptsGraph, workflowOf } from '../../../model/workflow/definitions/definition.js'
+import { formatOfNewRun } from '../../../model/workflow/rows/run-format.js'
 import { type BuiltByWorker, missingStartVersionProblem } from '../../../model/workflow/state/parsing.js'
-import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
+import { keepsRulesOf09, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
 import { type Failure, unavailable } from '../../base/messages.js'
 import { type NewRun, newRunOf, type StartToBuild } from '../../base/new-runs.js'
 import type { HeldCalls } from '../../owner/driver.js'
@@ -72,7 +73,8 @@ export class RemoteStarts {
     if (builder === undefined) return false
     const { type } = this.#shard.key
     const { input, isParsed, messages, child, version } = start
-    const encoded = encode({ input, isParsed, messages, child } satisfies StartToBuild)
+    const isNew = keepsRulesOf09(formatOfNewRun(this.#shard.definition))
+    const encoded = encode({ input, isParsed, keepsRulesOf09: isNew, messages, child } satisfies StartToBuild)
     builder.worker.send({ op: 'build', type, id, task: builder.task, start: encoded }, (reply) => {
       if (reply.type !== 'outcomes') return respond(unavailable(missingStartVersionProblem(type, version)))
       this.#builds.set(call, { replaces: run?.startedAt, built: decode(reply.outcomes[0]!) })

@@ -5,6 +5,7 @@ import { isStillHeld, offloadOf, recordOffload, stepToOffload } from '../../../m
 import type { RunContext } from '../../../model/workflow/reducers/context.js'
 import { encodeRunValue, scopeOf } from '../../../model/workflow/rows/large-values.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/state/run.js'
+import { withSortedHash } from '../../../model/workflow/state/sent-input.js'
 import type { StepState } from '../../../model/workflow/state/step.js'
 import type { Activation } from '../../owner/activation.js'
 import { loggerFor } from '../../owner/log-messages.js'
@@ -61,8 +62,8 @@ export class Offloader {
     const activation = await shard.load(key.id)
     const runNow = () => (activation.machine?.state as RunEntityState | undefined)?.run
     if (failure === null && isStillHeld(runNow(), offload)) {
-      if (!activation.transition((ctx: RunContext) => recordOffload(ctx, offload, pending.reference)))
-        await this.#pause()
+      const reference = withSortedHash(pending.reference, offload.value)
+      if (!activation.transition((ctx: RunContext) => recordOffload(ctx, offload, reference))) await this.#pause()
     }
     const waiting = this.#waiting.get(key.id)!
     this.#waiting.delete(key.id)

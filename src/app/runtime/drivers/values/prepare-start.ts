@@ -10,7 +10,8 @@ import type { PreparedStart } from '../../../model/workflow/commands/large-start
 import { runCommands } from '../../../model/workflow/commands/protocol.js'
 import { workflowOf } from '../../../model/workflow/definitions/definition.js'
 import { isLargeValue, type LargeValue } from '../../../model/workflow/rows/large-values.js'
-import type { RunState } from '../../../model/workflow/state/run.js'
+import { formatOfNewRun } from '../../../model/workflow/rows/run-format.js'
+import { keepsRulesOf09, type RunState } from '../../../model/workflow/state/run.js'
 import { newRunOf } from '../../base/new-runs.js'
 import { isStart } from '../../base/replacing-calls.js'
 import type { Activation } from '../../owner/activation.js'
@@ -49,17 +50,19 @@ export async function prepareStart(
   { call, current }: { call: Call; current: RunState | undefined },
 ): Promise<PreparedStart> {
   const reference = inputOf(decodeArguments(call.args)) as LargeValue
-  const { version, child } = newRunOf(call, current) ?? {}
+  const { version, child, isParsed = false } = newRunOf(call, current) ?? {}
   const { key, shard } = activation
   const build = (input: unknown) => {
     const invocation = { handler: `the command ${call.name}`, input: call.args }
     return activation.guard.runUnlessQuarantined(
-      () => workflowOf(shard.definition).largeStarts.build(input, { version, child }),
+      () => workflowOf(shard.definition).largeStarts.build(input, { version, child, isParsed }),
       invocation,
     )
   }
+  const isNew = keepsRulesOf09(formatOfNewRun(shard.definition))
+  const start = { type: key.shard.type, id: key.id, reference, child, keepsRulesOf09: isNew }
   try {
-    return await buildFromLargeInput(values, { type: key.shard.type, id: key.id, reference, child }, build)
+    return await buildFromLargeInput(values, start, build)
   } catch (error) {
     if (isStoreFailure(error)) throw error
     return { error }

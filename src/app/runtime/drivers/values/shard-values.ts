@@ -76,9 +76,7 @@ export class ShardValues {
       'the result',
       decodeResult(outcome.encoded),
       () => scopeOf(entityName(key), run!),
-      {
-        inlineBytesMax: 0,
-      },
+      { inlineBytesMax: 0, isOffloaded: true },
     )
     // A reference would save no room.
     if (pending === undefined || result.bytes >= outcome.bytes) return false

@@ -4,6 +4,7 @@
  */
 
 import { errorCatalogue, HoldfastError } from '../../../../common/base/errors.js'
+import { droppedFieldsOf } from '../../../model/entity/values/dropped-fields.js'
 import { decode } from '../../../model/entity/values/values.js'
 import { type Graph, isEdge, type StepInput } from '../../../model/workflow/graphs/graph.js'
 import {
@@ -22,6 +23,7 @@ import {
 import { itemCauseOf, occurrencesIn } from '../../../model/workflow/state/causes.js'
 import type { ChildOptions } from '../../../model/workflow/state/child-protocol.js'
 import { hashOfBytes } from '../../../model/workflow/state/digest.js'
+import { hashInAnyOrder, withSortedHash } from '../../../model/workflow/state/sent-input.js'
 import type { RunValues } from './run-values.js'
 import { type PendingValue, pendingValue } from './storage.js'
 
@@ -34,6 +36,7 @@ interface LargeStart {
   readonly reference: LargeValue
   /** Given for a child run. */
   readonly child: ChildOptions | undefined
+  readonly keepsRulesOf09: boolean
 }
 
 /** Returns the input in the form that the run holds, and what `build` has made of it, with references in its graph. */
@@ -42,20 +45,22 @@ export async function buildFromLargeInput<Built extends { readonly graph: Graph 
   start: LargeStart,
   build: (input: unknown) => Built | Promise<Built>,
 ): Promise<{ input: unknown; built: Built & { readonly inheritedCause?: string | undefined } }> {
-  const { type, id, reference, child } = start
+  const { type, id, reference, child, keepsRulesOf09 } = start
   const scope = child?.parentScope
     ? scopeOf(`${type}/${id}`, { startedAt: 0, parentScope: child.parentScope })
     : inputScopeOf(start)
   return values.useShared(reference, scope, async (bytes, list) => {
-    const graph = new GraphValues(scope)
+    const graph = new GraphValues(scope, keepsRulesOf09)
     const value = decode(bytes)
     const input = graph.addInput(reference, value, bytes, child !== undefined)
     const whole = graph.addGraph<Built>(await build(value))
-    // The run needs the reference to a large input, which keeps the values of its graph from being swept.
-    const built = isLargeValue(input) ? { ...whole, graph: { ...whole.graph, parsedInput: undefined } } : whole
+    // A child goes on referring to what its parent has sent, which is stored for as long as that parent anyway.
+    const parsedInput = keepsRulesOf09 && child === undefined ? graph.addParsedInput(whole.graph, value) : undefined
+    const built = isLargeValue(input) ? { ...whole, graph: { ...whole.graph, parsedInput } } : whole
     await Promise.all(graph.pending.map((pending) => values.storage.store(pending)))
     if (child?.mapCause === undefined || list === undefined) return { input, built }
-    const occurrence = occurrencesIn(list, hashOfBytes)[reference.$largeValue.item!]!
+    const hashOf = child.ignoresOrder ? (item: Uint8Array) => hashInAnyOrder(decode(item)) : hashOfBytes
+    const occurrence = occurrencesIn(list, hashOf)[reference.$largeValue.item!]!
     return { input, built: { ...built, inheritedCause: itemCauseOf(child.mapCause, occurrence) } }
   })
 }
@@ -81,10 +86,12 @@ function inputScopeOf({ type, id, reference }: LargeStart): ValueKey {
 class GraphValues {
   readonly pending: PendingValue[] = []
   readonly #scope: ValueKey
+  readonly #keepsRulesOf09: boolean
   readonly #references = new Map<string, LargeValue>()
 
-  constructor(scope: ValueKey) {
+  constructor(scope: ValueKey, keepsRulesOf09: boolean) {
     this.#scope = scope
+    this.#keepsRulesOf09 = keepsRulesOf09
   }
 
   /**
@@ -95,8 +102,16 @@ class GraphValues {
     // The input is one item of a stored list. It gets its own copy, so that the child need not load the whole list
     // again.
     if (reference.$largeValue.item !== undefined) return this.#referenceTo(value, bytes, COLLECTED_BYTES_MAX)
-    this.#references.set(hashOfBytes(bytes), reference)
-    return reference
+    return this.#remember(hashOfBytes(bytes), reference, value)
+  }
+
+  /** The result is a reference even if it is small, so that a run that starts over is built in the same way. */
+  addParsedInput({ parsedInput }: Graph, sent: unknown): Graph['parsedInput'] {
+    if (!parsedInput) return parsedInput
+    const { value } = parsedInput
+    const bytes = encodeRunValue('the input', value, COLLECTED_BYTES_MAX)
+    const hasAllFields = droppedFieldsOf(sent, value) === undefined
+    return { value: this.#referenceTo(value, bytes, COLLECTED_BYTES_MAX), hasAllFields }
   }
 
   addGraph<Built extends { readonly graph: Graph }>(built: Built): Built {
@@ -123,7 +138,12 @@ class GraphValues {
     if (bytes.length > bytesMax) throw exceedsLimit('a value in the graph', bytes.length, bytesMax)
     const pending = pendingValue(this.#scope, value, bytes, hash)
     this.pending.push(pending)
-    this.#references.set(hash, pending.reference)
-    return pending.reference
+    return this.#remember(hash, pending.reference, value)
+  }
+
+  #remember(hash: string, stored: LargeValue, value: unknown): LargeValue {
+    const reference = this.#keepsRulesOf09 ? withSortedHash(stored, value) : stored
+    this.#references.set(hash, reference)
+    return reference
   }
 }

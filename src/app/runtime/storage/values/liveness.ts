@@ -13,9 +13,11 @@ import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, shardNumber } from '../../../model/entity/rows.js'
 import { isEqualValue } from '../../../model/entity/values/equality.js'
 import { genericWorkflow } from '../../../model/workflow/definitions/definition.js'
+import { isEdge } from '../../../model/workflow/graphs/graph.js'
 import { isLargeValue, parseValueKey, type ValueKey } from '../../../model/workflow/rows/large-values.js'
 import { RunFormatError } from '../../../model/workflow/rows/run-format.js'
 import { allSteps, type RunEntityState, type RunState } from '../../../model/workflow/state/run.js'
+import { uploadHashOf } from '../../../model/workflow/state/sent-input.js'
 import { isSettled } from '../../../model/workflow/state/status.js'
 import { readTail } from '../../base/log.js'
 import type { ValueStorage } from './storage.js'
@@ -60,14 +62,22 @@ async function isNeededByOwner(deps: LivenessDeps, key: ValueKey): Promise<boole
   const scope = parseValueKey(key)
   const root = await readRunIfPresent(deps, scope.workflow, scope.id)
   if (scope.kind === 'input')
-    return isLargeValue(root?.input) && isInputWithHash(root.input.$largeValue.key, scope.hash)
+    return root !== undefined && uploadHashOf(root) === scope.hash && (!isUpload(key) || refersTo(root, key))
   if (root === undefined || root.startedAt !== scope.startedAt) return false
   return !hasDropped(root, scope.round)
 }
 
-function isInputWithHash(key: ValueKey, hash: string): boolean {
+/** Whether this is an input as it was sent. It may have a secret that the run's schema has hashed or stripped. */
+function isUpload(key: ValueKey): boolean {
   const scope = parseValueKey(key)
-  return scope.kind === 'input' && scope.hash === hash
+  return scope.kind === 'input' && key.length === ROOT_ELEMENTS + 1 && scope.hash === key.at(-1)
+}
+
+/** Whether the run's input, or a constant in its graph, is stored under this key. */
+function refersTo(run: RunState, key: ValueKey): boolean {
+  const inputs = [run.result, ...allSteps(run).flatMap(({ spec }) => spec.inputs)]
+  const values = [run.input, ...inputs.map((input) => !isEdge(input) && input.value)]
+  return values.some((value) => isLargeValue(value) && isEqualValue(value.$largeValue.key, key))
 }
 
 /** Yields each value in a workflow's bucket, and whether no run needs it or will. The keys are those within the bucket. */
@@ -75,8 +85,8 @@ export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, 
   let last = { scope: '', isNeeded: true }
   for await (const entry of storage.bucketOf(workflow).scan({ keysOnly: true })) {
     const key = [workflow, ...(entry.key as ValueKey)]
-    const scope = JSON.stringify(key.slice(0, -1))
-    // Keys that differ only in their hash are adjacent, and get the same answer.
+    const scope = JSON.stringify(isUpload(key) ? key : key.slice(0, -1))
+    // Keys that differ only in their hash are adjacent, and get the same answer, apart from an upload.
     if (scope !== last.scope) last = { scope, isNeeded: await isNeeded(deps, key) }
     const mayBeStarting =
       parseValueKey(key).kind === 'input' && nowMs - versionMs(entry.version as Version) < START_WITHIN_MS

@@ -19,6 +19,7 @@ import {
   scopeOf,
   type ValueKey,
 } from '../../../model/workflow/rows/large-values.js'
+import { withSortedHash } from '../../../model/workflow/state/sent-input.js'
 import { sizeOf } from '../../../model/workflow/state/sizes.js'
 import type { SizedValue } from '../../../model/workflow/state/step.js'
 import type { JobSpec } from '../../base/messages.js'
@@ -58,7 +59,8 @@ export function hasReferences(args: Uint8Array): boolean {
 
 /**
  * Encodes what a run holds for a value of user code: the value itself, or else a reference that is valid once `pending`
- * is stored. `encoded` is wrapped in an array of one element. `what` names the value in errors.
+ * is stored. `encoded` is wrapped in an array of one element. `what` names the value in errors. `isOffloaded` says that
+ * the run would have held the value itself, had it come at another time.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
  */
@@ -66,7 +68,7 @@ export function toEncodedResult(
   what: string,
   value: unknown,
   scope: () => ValueKey,
-  { inlineBytesMax = INLINE_BYTES_MAX, bytesMax = LARGE_VALUE_BYTES_MAX } = {},
+  { inlineBytesMax = INLINE_BYTES_MAX, bytesMax = LARGE_VALUE_BYTES_MAX, isOffloaded = false } = {},
 ): EncodedResult & { readonly pending?: PendingValue } {
   // One encoding validates the value, measures it and gives its bytes. Each wrapping array adds one byte in front, so
   // cutting off that many bytes leaves the value alone, and cutting off one less leaves `[value]`.
@@ -78,7 +80,8 @@ export function toEncodedResult(
   if (isScalar || (bytes.length + NESTING_BYTES <= inlineBytesMax && !isLargeValue(value)))
     return { encoded: nested.subarray(NESTING_LEVELS - 1), bytes: nested.length }
   const pending = pendingValue(scope(), value, bytes)
-  return { ...encodedResultOf({ value: pending.reference, bytes: sizeOf(what, pending.reference) }), pending }
+  const reference = isOffloaded ? withSortedHash(pending.reference, value) : pending.reference
+  return { ...encodedResultOf({ value: reference, bytes: sizeOf(what, reference) }), pending }
 }
 
 /** Like `toEncodedResult`, for a value that becomes part of a larger one. */
