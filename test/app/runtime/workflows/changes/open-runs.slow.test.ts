@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { loadRows, SAVED_RELEASES } from '../../../../support/saved-rows.js'
-import { withHost } from '../fixtures.js'
+import { PRODUCTION, withHost } from '../fixtures.js'
+import { finishLenientRuns, LENIENT_MODULES, LENIENT_RESULTS, LENIENT_RUNS } from './lenient-runs.js'
 import { finishRuns, leaveOpen, openRunsOf, planOf, STATE } from './open-runs.js'
 
 const RELEASES = [
@@ -25,3 +26,14 @@ it('the same runs have the same results if this release has started them', () =>
     const expected = { ...STATE, isPaused: false }
     expect(await finishRuns(app)).toEqual([expected, expected])
   }))
+
+it('runs that 0.8.0 has begun keep its rules after the upgrade is finalized', () =>
+  withHost(
+    [],
+    async ({ cluster, addHost }) => {
+      const app = await loadRows(cluster, LENIENT_RUNS)
+      await addHost(LENIENT_MODULES)
+      expect(await finishLenientRuns(app)).toEqual(LENIENT_RESULTS)
+    },
+    PRODUCTION,
+  ))
