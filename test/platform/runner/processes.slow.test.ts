@@ -206,6 +206,24 @@ it('a host survives the calls that steps have not awaited, and no step fails for
   expect(await outcomeOf('isolated', 'own')).toEqual(failure)
 })
 
+it("a host's workflows know the same Date as the modules that have kept or extended it", async () => {
+  const { processes } = setUp({}, 1_024)
+  const source = await sourceOf(`import { workflow } from 'holdfast/app'
+    const cloners = new Map([[Date, (date) => new Date(date)]])
+    class Day extends Date {}
+    export const dates = workflow('dates', { shards: 1 }, async (ctx) => {
+      const copy = cloners.get(new Date().constructor)?.(new Date())
+      return [copy, new Day(), structuredClone(copy)].map((date) => date - ctx.nowMs)
+    })`)
+  await new Promise((onReady, onExit) => {
+    const launch = { ...source, app: 'dates', id: 1, generation: 1, memoryMb: 1_024, tasks: null, graceMs: 0 }
+    processes.start(launch, { onReady, onExit, onLoad() {} })
+  })
+  const app = await createApp(db, { name: 'dates', timeout: '1m' })
+  onTestFinished(() => app.close())
+  expect(await app.invoke('dates')).toEqual([0, 0, 0])
+})
+
 it('a host whose live objects take half of its memory is not killed for its garbage', async () => {
   const { processes, lines } = setUp({}, 512)
   const source = await sourceOf(`${APP}const kept = []

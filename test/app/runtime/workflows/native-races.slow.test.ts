@@ -9,6 +9,14 @@ type Part = (ctx: WorkflowContext) => Promise<unknown>
 const limit: Part = (ctx) => ctx.sleep('limit', '1s')
 const paid: Part = (ctx) => ctx.waitForSignal('paid')
 
+/** Opens its wait only after `limit`. */
+const paidLater: Part = async (ctx) => {
+  await ctx.sleep('prepare', '2s')
+  return await paid(ctx)
+}
+/** Leaves a loser behind that goes on for an hour, and waits for no signal. */
+const raceHelpers: Part = (ctx) => Promise.race([limit(ctx), ctx.sleep('long', '1h').then(String)])
+
 /** The payment comes during the reminder, after `first` has waited a second for it. */
 function withOrder(first: Part, check: (run: Run) => Promise<void>): Promise<void> {
   const order = workflow('order', { shards: 1 }, async (ctx) => {
@@ -38,6 +46,17 @@ it.each<[string, Part]>([
   ['is in a set', (ctx) => Promise.race(new Set([paid(ctx), limit(ctx)]))],
   ['has opened during the race', (ctx) => Promise.race([ctx.sleep('first', 10).then(() => paid(ctx)), limit(ctx)])],
   ['has lost inside the winner of ctx.race', (ctx) => ctx.race(() => Promise.race([paid(ctx), limit(ctx)]))],
+  ['opens after the race', (ctx) => Promise.race([paidLater(ctx), limit(ctx)])],
+  ['opens later in a callback', (ctx) => Promise.any([ctx.sleep('first', '2s').then(() => paid(ctx)), limit(ctx)])],
+  ['opens later in ctx.race', (ctx) => Promise.race([ctx.race(() => paidLater(ctx)), limit(ctx)])],
+  [
+    'opens later in a loser that has got a catch',
+    async (ctx) => {
+      const loser = paidLater(ctx)
+      await Promise.race([loser, limit(ctx)])
+      loser.catch(() => {})
+    },
+  ],
 ])('a run is stuck, and keeps its signal, if a losing wait %s', (_, first) =>
   withOrder(first, async (run) => {
     expect(await errorOf(run.result())).toMatch(/^STUCK.*wait for paid is still open after Promise.*ctx\.race.*timeout/)
@@ -83,10 +102,28 @@ it.each<[string, Part]>([
         () => Promise.race([limit(ctx), ctx.sleep('long', '1h').then(String)]).then(() => ctx.sleep('more', '1h')),
       ),
   ],
-  [
-    'opens its wait after a race of helpers',
-    (ctx) => Promise.race([limit(ctx), ctx.sleep('long', '1h').then(String)]).then(() => paid(ctx)),
-  ],
+  ['opens its wait after a race of helpers', (ctx) => raceHelpers(ctx).then(() => paid(ctx))],
+  ...Object.entries<Part>({
+    'a helper': paidLater,
+    'ctx.race': (ctx) => ctx.race(() => paidLater(ctx)),
+    'ctx.nonCancellable': (ctx) => ctx.nonCancellable(() => paidLater(ctx)),
+    'Promise.all': async (ctx) => (await Promise.all([paidLater(ctx), ctx.sleep('beside', 1)]))[0],
+  }).map(([where, wait]): [string, Part] => [
+    `waits in ${where} while another loser goes on`,
+    async (ctx) => {
+      await raceHelpers(ctx)
+      return wait(ctx)
+    },
+  ]),
+  ...Object.entries<Part>({ 'is open': async (ctx) => await paid(ctx), 'opens later': paidLater }).map(
+    ([when, start]): [string, Part] => [
+      `awaits a loser whose wait ${when}`,
+      async (ctx) => {
+        const loser = start(ctx)
+        return (await Promise.race([loser, limit(ctx)])) ?? (await loser.catch(String))
+      },
+    ],
+  ),
 ])('a run gets its signal if it %s', (_, first) =>
   withOrder(first, async (run) => expect(await run.result()).toBe('paid')),
 )

@@ -119,6 +119,11 @@ describe('a step that is repeated on another host', () => {
   it.each<[string, () => unknown, () => unknown]>([
     ['a package that draws the same kind of value', inPackage('tracer', randomUUID), () => randomUUID()],
     ['a package that uses the same third package', inPackage('@acme/tracer', uuidPackage), uuidPackage],
+    [
+      'a package that fills a table',
+      () => Array.from({ length: 1_024 }, inPackage('table', randomUUID)),
+      () => randomUUID(),
+    ],
     ['a helper that draws another kind of value', () => Math.random(), () => randomUUID()],
   ])('sees the same key after %s, only once in a process', async (_, drawOnce, drawKey) => {
     const library: { instanceId?: unknown } = {}
@@ -201,6 +206,20 @@ it('step bodies, and what a library has started in a turn, get the real clock an
   const ids = z.array(z.object({ nowMs: realMs, date: z.date().min(startMs), id: z.uuid() }).transform(({ id }) => id))
   expect(new Set(ids.parse(samples)).size).toBe(3)
   expect(Date).toBe(nativeDate)
+  expect(new Date().constructor).toBe(nativeDate)
+})
+
+it('code that runs in the midst of a turn, but does not belong to it, sees the native Date', async () => {
+  const nativeDate = Date
+  const turn = Promise.withResolvers<void>()
+  const seen = turn.promise.then(() => [Date, new Date().constructor].map((type) => type === nativeDate))
+  const order = workflow('order', ONE_SHARD, async () => {
+    turn.resolve()
+    // This is how compilers for ES5 extend a class.
+    Object.create(Date.prototype).constructor = Object
+  })
+  await withHost([order], ({ app }) => app.invoke(order), PRODUCTION)
+  expect(await seen).toEqual([true, true])
   expect(new Date().constructor).toBe(nativeDate)
 })
 

@@ -1,4 +1,4 @@
-import { bestEffort } from '../../../../common/base/best-effort.js'
+import { callSites } from './call-sites.js'
 import type { AnyFunction } from './surroundings.js'
 
 const FRAMES_MAX = 32
@@ -16,18 +16,11 @@ export function callingPackage(wrapper: AnyFunction): string {
   return (program < 0 ? packages : packages.slice(0, program)).at(-1) ?? ''
 }
 
-/** Leaves out the frames of Node.js. The answer must not depend on how the process formats or limits its stacks. */
+/** Leaves out the frames of Node.js. */
 function packagesOnStack(wrapper: AnyFunction, frames: number): string[] {
-  const { prepareStackTrace, stackTraceLimit } = Error
-  const files = bestEffort(() => {
-    const trace = { stack: [] as NodeJS.CallSite[] }
-    Object.assign(Error, { prepareStackTrace: (_: Error, sites: unknown) => sites, stackTraceLimit: frames })
-    Error.captureStackTrace(trace, wrapper)
-    return trace.stack.filter((site) => !site.isAsync()).map((site) => site.getFileName() ?? '')
-  })
-  Reflect.set(Error, 'prepareStackTrace', prepareStackTrace)
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
-  return (files ?? [])
+  return callSites(wrapper, frames)
+    .filter((site) => !site.isAsync())
+    .map((site) => site.getFileName() ?? '')
     .filter((file) => file !== '' && !file.startsWith('node:'))
     .map((file) => PACKAGE_IN_PATH.exec(file)?.[1]?.replace('\\', '/') ?? '')
 }

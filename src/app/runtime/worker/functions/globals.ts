@@ -28,6 +28,9 @@ const NS_PER_SECOND = 1_000_000_000n
 const shared = processWide('turnGlobals', {
   current: new AsyncLocalStorage<Surroundings | undefined>(),
   nativeRace: Promise.race.bind(Promise),
+  /** The replacement for each `Date`, of which a test's fake timers may install another. */
+  dates: new WeakMap<DateConstructor, DateConstructor>(),
+  isDateReplaced: false,
   isWrapped: false,
   openTurns: 0,
 })
@@ -60,23 +63,63 @@ export function unwatched<T>(action: () => T): T {
 }
 
 /**
- * Replaces `Date` for as long as a turn needs it. Unlike the functions, it is put back, because other code may compare it
- * by identity.
+ * Replaces `Date` for good. Call it only in a process that has loaded none of the app's code yet. All that code then knows
+ * the same `Date`, even if it keeps it in a table of constructors, or extends it.
  */
-const holdDate = sharedSwitch('turnDate', () => {
-  const original = Date
-  const replacement = new Proxy(original, {
-    apply: (target) => (nowInTurn() === undefined ? target() : String(new target(nowInTurn()!))),
-    construct: (target, args, newTarget) =>
-      Reflect.construct(target, args.length === 0 ? [nowInTurn() ?? target.now()] : args, newTarget),
-  })
-  const install = (type: DateConstructor) => {
-    Reflect.set(globalThis, 'Date', type)
-    Reflect.set(original.prototype, 'constructor', type)
+export function replaceDateForGood(): void {
+  if (shared.isDateReplaced) return
+  shared.isDateReplaced = true
+  const proxy = dateForTurns(Date)
+  // `instanceof` is over ten times as slow with a proxy.
+  function value(...args: unknown[]): unknown {
+    return new.target === undefined ? proxy() : Reflect.construct(proxy, args, new.target)
   }
-  install(replacement)
-  return () => install(original)
+  Object.defineProperties(value, Object.getOwnPropertyDescriptors(Date))
+  for (const [holder, name] of placesOfDate()) Reflect.defineProperty(holder, name, { value })
+}
+
+/** In any other process, code may have kept the original. So only a turn's own code gets the replacement. */
+const holdDate = sharedSwitch('turnDate', () => {
+  if (shared.isDateReplaced) return () => {}
+  const replacement = dateForTurns(Date)
+  const restorers = placesOfDate().map(([holder, name]) => {
+    let value: unknown = Reflect.get(holder, name)
+    Reflect.defineProperty(holder, name, {
+      get: () => (currentTurn()?.values === undefined ? value : replacement),
+      set(this: object, assigned: unknown) {
+        // A subclass's prototype inherits this setter.
+        if (this === holder) value = assigned
+        else
+          Object.defineProperty(this, name, { value: assigned, writable: true, enumerable: true, configurable: true })
+      },
+    })
+    return () => Reflect.defineProperty(holder, name, { value, writable: true })
+  })
+  return () => {
+    for (const restore of restorers) restore()
+  }
 })
+
+function placesOfDate(): [holder: object, name: string][] {
+  return [
+    [globalThis, 'Date'],
+    [Date.prototype, 'constructor'],
+  ]
+}
+
+function dateForTurns(original: DateConstructor): DateConstructor {
+  return shared.dates.getOrInsertComputed(
+    original,
+    () =>
+      new Proxy(original, {
+        apply: (target) => (nowInTurn() === undefined ? target() : String(new target(nowInTurn()!))),
+        construct(target, args, newTarget) {
+          const nowMs = args.length === 0 ? nowInTurn() : undefined
+          return Reflect.construct(target, nowMs === undefined ? args : [nowMs], newTarget)
+        },
+      }),
+  )
+}
 
 function nowInTurn(): number | undefined {
   return currentTurn()?.values?.nowMs()
@@ -120,7 +163,7 @@ function wrapClocks(): void {
     return [Number(ns / NS_PER_SECOND), Number(ns % NS_PER_SECOND)]
   })
   const formats = Intl.DateTimeFormat.prototype
-  replace(formats, 'formatToParts', (values, { args: [date], original }) => original(date ?? values.nowMs()))
+  replace(formats, 'formatToParts', (values, { args: [date = values.nowMs()], original }) => original(date))
   // `format` is a getter, which returns a bound function.
   const { get } = Object.getOwnPropertyDescriptor(formats, 'format')!
   Reflect.defineProperty(formats, 'format', {

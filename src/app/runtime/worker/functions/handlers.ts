@@ -11,6 +11,7 @@ import { invalid, type StepSpec } from '../../../model/workflow/graphs/graph.js'
 import { addressKey, addressOfWait } from '../../../model/workflow/reducers/inbox.js'
 import type { UpdateAnswer } from '../../../model/workflow/reducers/turn-actions.js'
 import { cloneRunValue, encodeRunValue } from '../../../model/workflow/rows/large-values.js'
+import { runAsRoot } from './call-sites.js'
 import { unwatched } from './globals.js'
 import { lostBranchOf, type Scope } from './scopes.js'
 import type { StepTarget } from './step-target.js'
@@ -122,8 +123,7 @@ export class Handlers {
 
   deliver(message: ReceivedSignal, data: unknown): void {
     const registration = this.#byAddress.get(addressOf(message))!
-    // `#call` deals with all errors. The `then` shows `UnhandledPromises` that no `await` is missing here.
-    registration.context.runInAsyncScope(() => void this.#call(registration, message, data).then())
+    registration.context.runInAsyncScope(() => runAsRoot(() => this.#call(registration, message, data)))
   }
 
   removeAll(): void {

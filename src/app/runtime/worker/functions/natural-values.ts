@@ -13,7 +13,7 @@ const SEED_PREFIX = '#seed:'
 const ORIGIN_PREFIX = '#origin:'
 /** A turn that reads the clock more often than this is waiting for it to change. */
 const CLOCK_READS_MAX = 1_000_000
-/** Finding the caller takes about 10 µs. So a sequence of this length takes all further draws of its kind in the turn. */
+/** Finding the caller takes about 10 µs. So once the program has drawn this many of a kind, the turn's others count as its own. */
 const TRACED_DRAWS_MAX = 1_000
 
 export interface NaturalSources {
@@ -41,12 +41,11 @@ export class NaturalValues implements TurnValues {
   readonly #sources: NaturalSources
   readonly #onMisuse: (message: string) => void
   readonly #counts = new Map<string, number>()
-  /** For each kind of value, the sequence that has reached `TRACED_DRAWS_MAX`. */
-  readonly #longSequences = new Map<string, string>()
   #turn!: Turn
   #turns = 0
   #seed: string | undefined
   #originMs: number | undefined
+  #isOriginStored = false
   #clockReads = 0
 
   constructor(sources: NaturalSources, onMisuse: (message: string) => void) {
@@ -62,9 +61,9 @@ export class NaturalValues implements TurnValues {
     this.#turns++
     this.#seed = recorded(SEED_PREFIX)
     if (origin !== undefined) this.#originMs = Number(origin)
+    this.#isOriginStored ||= origin !== undefined
     this.#clockReads = 0
     this.#counts.clear()
-    this.#longSequences.clear()
   }
 
   /** @throws HoldfastError if the caller waits for the clock to change, which nothing else would end. */
@@ -80,9 +79,11 @@ export class NaturalValues implements TurnValues {
   /** Agrees with `performance.now()` in the process that first asks, and keeps its origin in any other. */
   uptimeMs(): number {
     const nowMs = this.nowMs()
-    if (this.#originMs === undefined) {
-      this.#originMs = nowMs - Math.floor(unwatched(() => performance.now()))
+    this.#originMs ??= nowMs - Math.floor(unwatched(() => performance.now()))
+    // A replayed turn stores nothing, and may be the first to ask, as when only this process logs.
+    if (!this.#isOriginStored && this.#turn.recorded === null) {
       this.#turn.marks.push(`${ORIGIN_PREFIX}${this.#originMs}`)
+      this.#isOriginStored = true
     }
     return Math.floor(nowMs - this.#originMs)
   }
@@ -114,10 +115,10 @@ export class NaturalValues implements TurnValues {
   }
 
   #draw(kind: string, wrapper: AnyFunction): Buffer {
-    const sequence = this.#longSequences.get(kind) ?? `${kind} ${callingPackage(wrapper)}`
+    const isTraced = (this.#counts.get(`${kind} `) ?? 0) < TRACED_DRAWS_MAX
+    const sequence = `${kind} ${isTraced ? callingPackage(wrapper) : ''}`
     const count = (this.#counts.get(sequence) ?? 0) + 1
     this.#counts.set(sequence, count)
-    if (count === TRACED_DRAWS_MAX) this.#longSequences.set(kind, sequence)
     this.#seed ??= this.#newSeed()
     return hash('sha256', `${this.#seed} ${sequence} ${count}`, 'buffer')
   }

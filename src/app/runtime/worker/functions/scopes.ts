@@ -29,6 +29,8 @@ export interface Scope {
   readonly enclosing: readonly Branch[]
   /** Whether the code goes on when the run is cancelled. */
   readonly isNonCancellable: boolean
+  /** The code is certain to belong to no loser of the first native races, up to this number. */
+  readonly racesBefore?: number | undefined
 }
 
 const ROOT: Scope = { branches: [], enclosing: [], isNonCancellable: false }
@@ -108,6 +110,7 @@ export class Scopes {
   }
 
   #run(scope: Scope, body: () => unknown): Promise<unknown> {
-    return scopeStorage.run({ owner: this, scope }, async () => await body())
+    const racesBefore = currentTurn()?.races?.countRacesBefore() ?? this.current.racesBefore
+    return scopeStorage.run({ owner: this, scope: { ...scope, racesBefore } }, async () => await body())
   }
 }

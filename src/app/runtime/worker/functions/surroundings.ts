@@ -25,6 +25,7 @@ export interface TurnValues {
 /** See native-races.ts. */
 export interface RaceWatcher {
   start(method: string, iterable: Iterable<unknown>, combine: (entrants: Iterable<unknown>) => unknown): unknown
+  countRacesBefore(): number | undefined
 }
 
 interface Watcher {

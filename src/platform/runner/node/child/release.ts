@@ -11,6 +11,7 @@ import { enforceDeclaredPermissions, isUnderDevRunner } from '../../../../app/pr
 import { isAppConfig, parseConfig } from '../../../../app/process/define-app.js'
 import { importApp } from '../../../../app/process/import-app.js'
 import { openTracer } from '../../../../app/process/monitoring/opentelemetry.js'
+import { replaceDateForGood } from '../../../../app/runtime/worker/functions/globals.js'
 import { connect } from '../../../../client/index.js'
 import { sdkObservers } from '../../../../client/observers.js'
 import { realClock } from '../../../../client/real-ports.js'
@@ -39,6 +40,7 @@ async function importRelease({ app, file }: ReleaseFile) {
   const tables = new Set<string>()
   sdkObservers.onTableDefined = (name) => tables.add(name)
   const declare = isUnderDevRunner() ? enforceDeclaredPermissions() : null
+  replaceDateForGood()
   const module = await importApp(pathToFileURL(file).href)
   const [name = 'default', config = {}] = Object.entries(module).find(([, value]) => isAppConfig(value)) ?? []
   if (name !== 'default') {
