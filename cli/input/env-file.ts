@@ -5,10 +5,12 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import { decodeText } from '../../src/common/process/user-text.js'
 
 /** Shells, Compose and dotenv disagree on other escapes than \n, and on a # that follows no space. */
-const VALUE = /"(?:[^"\\]|\\n)*"|'[^']*(?<!\\)'|`[^`]*(?<!\\)`|[^\s"'`#](?:[^\r\n#]*[^\s#])?/.source
+const QUOTED = /"(?:[^"\\]|\\n)*"|'[^']*(?<!\\)'|`[^`]*(?<!\\)`/.source
+const BARE = /[^\s"'`#](?:[^\r\n#]*[^\s#])?/.source
+const VALUE = `(?:${QUOTED})(?:#.*)?|${BARE}`
 /** Matches the longest beginning of a file that has only assignments, comments and blank lines. */
 const CLEAR_LINES = new RegExp(
-  String.raw`^(?:[ \t]*(?:(?:export +)?[\w.-]+[ \t]*=(?:[ \t]*(?:${VALUE}))?[ \t]*)?(?:(?<![^\s"'\`])#.*)?(?:\r\n?|\n|$))*`,
+  String.raw`^(?:[ \t]*(?:(?:export +)?[\w.-]+[ \t]*=(?:[ \t]*(?:${VALUE}))?[ \t]*)?(?:(?<!\S)#.*)?(?:\r\n?|\n|$))*`,
 )
 
 /** @throws HoldfastError `INVALID_ARGUMENT` that names the line, but not its value, which may be a secret. */

@@ -98,6 +98,12 @@ it('a backup key may have a mark, and is refused by its name in UTF-16', async (
   await expect(BackupKey.read(save(utf16(key)))).rejects.toThrow(`${folder}/input is not UTF-8`)
 })
 
+it('ignore rules may end their lines with a carriage return alone', () => {
+  save('notes.md\rnode_modules/a\r', '.holdfastignore')
+  expect(new Exclusions(folder, new Set()).of(save('', 'notes.md'))?.reason).toBe('is in .holdfastignore')
+  expect(readPackageRules(folder)).toEqual(new Map([['a', false]]))
+})
+
 it('codec bytes keeps a mark', async () => {
   expect(await stored(['put', 'a', '-', '--codec', 'bytes'], MARK)).toEqual({ a: Uint8Array.of(0xef, 0xbb, 0xbf) })
 })
@@ -120,6 +126,7 @@ describe('an env file', () => {
     ['T_JSON="{\\"a\\":1}"\n', /line 1 of .*input is not a plain NAME=VALUE; .*in single quotes/],
     ['A=1\r\nB=pass#word', /line 2 of /],
     ['A=#fff', /line 1 of /],
+    ['A={"background":"#fff"}', /line 1 of /],
     ['A="C:\\repo"', /line 1 of /],
     ['A="open\nB=2', /line 1 of /],
     ['A="b" c', /line 1 of /],

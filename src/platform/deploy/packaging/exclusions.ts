@@ -139,7 +139,7 @@ export class Exclusions {
   #matcherOf(file: string): Ignore | null {
     return this.#matchers.getOrInsertComputed(file, () => {
       const options = { ignorecase: false, allowRelativePaths: true }
-      return existsSync(file) ? ignore(options).add(decodeText(readFileSync(file), file)) : null
+      return existsSync(file) ? ignore(options).add(decodeText(readFileSync(file), file).split(/\r\n?|\n/)) : null
     })
   }
 }
