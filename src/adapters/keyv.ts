@@ -53,8 +53,11 @@ export class KeyvHoldfast extends EventEmitter {
   readonly #namespaces = new Set<string | undefined>()
   /** The number of error listeners when the namespace was last set. Each Keyv instance adds one just before that. */
   #knownListeners = 0
-  /** Keyv 6 passes keys without their namespace, so a call does not tell which instance has made it. */
-  #getsBareKeys = false
+  /**
+   * The most error listeners that one instance of Keyv 6 and the user account for. That version passes keys without
+   * their namespace, so a call does not tell which instance has made it.
+   */
+  #unsharedListenersMax = Number.POSITIVE_INFINITY
 
   /** Creates a store. This sends no request. */
   constructor(db: Holdfast, options: KeyvHoldfastOptions = {}) {
@@ -67,7 +70,7 @@ export class KeyvHoldfast extends EventEmitter {
 
   /** Only Keyv 6 reads this. Without capabilities, it passes a TTL to `set`, as the earlier versions do. */
   get capabilities(): undefined {
-    this.#getsBareKeys = true
+    this.#unsharedListenersMax = Math.min(this.#unsharedListenersMax, this.listenerCount('error') + 1)
     return undefined
   }
 
@@ -83,7 +86,7 @@ export class KeyvHoldfast extends EventEmitter {
    */
   set namespace(namespace: string | undefined) {
     const listeners = this.listenerCount('error')
-    if (this.#getsBareKeys && listeners > 1 && namespace !== this.#namespace) throw unknownNamespace()
+    if (listeners > this.#unsharedListenersMax && namespace !== this.#namespace) throw unknownNamespace()
     const isNewInstance = listeners > this.#knownListeners
     if (!isNewInstance) this.#namespaces.delete(this.#namespace)
     this.#namespaces.add(namespace)

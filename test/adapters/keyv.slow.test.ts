@@ -198,6 +198,15 @@ describe('a shared store in Keyv 5', () => {
 })
 
 describe('a shared store in Keyv 6', () => {
+  it(
+    "does not take the user's own error listener for an instance",
+    simulated(async ({ db }) => {
+      const store = new KeyvHoldfast(db).on('error', () => {})
+      expect(await new Keyv6({ store, namespace: 'first' }).set('key', 1)).toBe(true)
+      expect(() => new Keyv6({ store, namespace: 'second' })).toThrow('give each its own KeyvHoldfast')
+    }),
+  )
+
   it.each([[{ namespace: 'first' }], [{}]])(
     'refuses another namespace on the store of an instance with the options %j',
     simulated(async ({ db }, options: { namespace?: string }) => {
