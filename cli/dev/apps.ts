@@ -120,6 +120,13 @@ function deployOnSave(
   const report = (error: Error) => log(`error: ${error.message}`)
   let hasFailed = false
 
+  /** Fails if the file is refused, so that no release runs without its variables. */
+  async function applyEnvFile(): Promise<void> {
+    if (envFile === undefined) return
+    // The old release may fail with the new variables, which must not keep the new release from being deployed.
+    await setEnv(deployment, readEnvFile(envFile), envNames).catch(report)
+  }
+
   async function deployIfChanged(resolveConflict: StateChangeDeps['resolve']): Promise<Activated> {
     const bundle = await bundleApp(file, { embedsSources: inspect !== undefined, onFile: (path) => watcher.add(path) })
     // A deploy that has failed may have adapted the stored entities to its code.
@@ -135,9 +142,9 @@ function deployOnSave(
   const redeploy = coalesced(async () => {
     const resolveConflict = prompt.startDeploy()
     log(`deploying ${file}`)
-    // The old release may fail with the new variables, which must not keep the new release from being deployed.
-    if (envFile !== undefined) await applyEnvFile(deployment, envFile, envNames).catch(report)
-    const activated = await deployIfChanged(resolveConflict).catch(report)
+    const activated = await applyEnvFile()
+      .then(() => deployIfChanged(resolveConflict))
+      .catch(report)
     hasFailed = !activated
     watcher.includesSiblings = hasFailed
     if (!activated) return log('waiting for changes')
@@ -165,9 +172,8 @@ async function deleteEntities(
   for await (const id of ids) await app.deleteEntity(type, id)
 }
 
-/** Sets the file's variables, and unsets those in `names` that it no longer has. Adds its variables to `names`. */
-async function applyEnvFile(deployment: DeployContext, file: string, names: Set<string>): Promise<void> {
-  const values = readEnvFile(file)
+/** Sets the env file's variables, and unsets those in `names` that it no longer has. Adds its variables to `names`. */
+async function setEnv(deployment: DeployContext, values: Record<string, string>, names: Set<string>): Promise<void> {
   const env = (await deployment.db.get<AppSpec>(deployKeys.spec(deployment.app)))?.env ?? {}
   for (const name of Object.keys(values)) names.add(name)
   const changes = [...names]

@@ -141,6 +141,19 @@ it('a change of port pauses only the apps that came from another cluster', async
   expect(await app.invoke('work', null)).toMatchObject({ version: 'second' })
 })
 
+it('nothing is deployed while the env file is refused', async () => {
+  await stop()
+  project.write('.env', '\ufeffVERSION=marked\r\n')
+  project.write('app.ts', source("' + process.env.VERSION + '"))
+  await start('app.ts --port 0 --env-file .env')
+  expect(await app.invoke('work', null)).toMatchObject({ version: 'marked' })
+  project.write('.env', 'VERSION="cut\\"off"')
+  const [, outcome] = await dev.until(/line 1 of \S*\.env is not.*?(waiting for changes|is active)/s)
+  expect(outcome).toBe('waiting for changes')
+  project.write('.env', 'VERSION=mended')
+  await expect.poll(() => app.invoke('work', null), WAIT).toMatchObject({ version: 'mended' })
+})
+
 it.each([
   ['a.cjs', "module.exports = { run: fn('run', { isolated: true }, () => 'ran') }"],
   ['b.cjs', "exports.__esModule = true\nexports.run = fn('run', () => 'ran')\nexports.default = defineApp({})"],
