@@ -13,6 +13,11 @@ document.addEventListener('submit', ({ target: { elements } }) => {
   history.replaceState({ stamp: stamp.value }, '')
 })
 
+document.addEventListener('formdata', ({ target, formData }) => {
+  const session = localStorage.getItem('session')
+  if (session !== null && target.getAttribute('method') === 'post') formData.set('holdfast-session', session)
+})
+
 function restore({ target, fields }) {
   const hasFields = ({ elements }) => Object.keys(fields).every((name) => elements.namedItem(name) !== null)
   const form = [...document.forms].find((each) => each.getAttribute('action') === target && hasFields(each))

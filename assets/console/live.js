@@ -12,7 +12,8 @@ async function refresh() {
   const url = new URL(location.origin + location.pathname + location.search)
   // This leaves out the history of the charts, which the page has already.
   url.searchParams.set('refresh', 'true')
-  const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) })
+  const headers = { 'holdfast-session': localStorage.getItem('session') ?? '' }
+  const response = await fetch(url, { headers, signal: AbortSignal.timeout(TIMEOUT_MS) })
   // The session has ended.
   if (response.redirected) return location.reload()
   const next = new DOMParser().parseFromString(await response.text(), 'text/html')

@@ -3,7 +3,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { serverRoot } from '../../common/process/server-package.js'
 
-const OWN_FILES = ['console.css', 'forms.js', 'live.js', 'charts.js', 'series.js']
+const OWN_FILES = ['console.css', 'session.js', 'forms.js', 'live.js', 'charts.js', 'series.js']
 
 /** Reads the console's style sheets and scripts, uPlot included, so that a browser needs no other site. */
 export function readAssets(): Promise<{ path: string; type: string; text: string }[]> {

@@ -60,6 +60,8 @@ export const routes = new Map<string, Route>([
 ])
 
 const CONNECTIONS_MAX = 256
+/** Every page waits for its assets. Their names have no version, so a browser keeps them only briefly. */
+const ASSET_HEADERS = { ...HEADERS, 'Cache-Control': 'max-age=60' }
 
 export interface RunningConsole {
   readonly url: string
@@ -99,7 +101,10 @@ export async function startConsole(
   const { router } = new ConsoleHandler(routes, ports, clients, { figures: history.samples, activity })
   // Assets are the same for everyone, so they need no login.
   for (const { path, type, text } of await readAssets())
-    router.get(path, () => new Response(text, { headers: { ...HEADERS, 'Content-Type': `${type}; charset=utf-8` } }))
+    router.get(
+      path,
+      () => new Response(text, { headers: { ...ASSET_HEADERS, 'Content-Type': `${type}; charset=utf-8` } }),
+    )
   // The HTTP server's own limit refuses new connections, so a stranger's idle ones would lock operators out.
   const server = createHonoServer(router.fetch, { ...gatewayLimits, connectionsMax: Number.POSITIVE_INFINITY })
   const tlsAcceptor = withTls(server, security?.tls)

@@ -2,7 +2,7 @@
 
 import { randomUUID } from 'node:crypto'
 import type { HttpBindings } from '@hono/node-server'
-import { Hono, type HonoRequest } from 'hono'
+import { type Context, Hono, type HonoRequest } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import { HttpError, toErrorResponse } from '../../app/http/errors.js'
 import { gatewayLimits } from '../../app/http/limits.js'
@@ -16,13 +16,15 @@ import { CHALLENGE } from '../../common/security/http.js'
 import { postForm, SEARCH_FIELD } from './form-controls.js'
 import { type Content, type Html, html } from './html.js'
 import { type Frame, note, PATHS, type Page, renderDocument, type Section, urlOf } from './layout.js'
-import { BrowserSessions, type ConsoleContext, loginPage } from './logins.js'
+import { BrowserSessions, loginPage, SESSION_NAME, sessionDocument } from './logins.js'
 import { pageOrWholeText } from './long-texts.js'
 import type { ConsolePorts } from './ports.js'
 import { type ConsoleMemory, ConsoleRequest } from './request.js'
 import { type Form, type Outcome, Submissions, withStampedForms } from './submissions.js'
 import type { UserClients } from './user-clients.js'
 import { readViewer, type Viewer } from './viewer.js'
+
+type ConsoleContext = Context<{ Bindings: HttpBindings }>
 
 export interface Route {
   readonly section: Section
@@ -63,6 +65,10 @@ interface Exchange {
   readonly context: ConsoleContext
   readonly url: URL
   readonly notice: Notice | undefined
+  /** The id of the session that the request names, or an empty string. */
+  session: string
+  /** The fields of a POST. */
+  form: Form
   frame: Frame
 }
 
@@ -89,7 +95,11 @@ export class ConsoleHandler {
     this.#clients = clients
     const { router } = this
     for (const [path, route] of routes)
-      router.all(path, (context) => this.#handle(context, (exchange) => this.#serve(exchange, route)))
+      router.all(path, (context) =>
+        clients !== undefined && context.req.method === 'GET' && context.req.header('sec-fetch-dest') === 'document'
+          ? context.html(sessionDocument(), 200, HEADERS)
+          : this.#handle(context, (exchange) => this.#serve(exchange, route)),
+      )
     if (clients !== undefined) {
       router.get(PATHS.login, (context) =>
         this.#handle(context, (exchange) => respond(exchange, 200, loginPage(context.req.query('next')))),
@@ -107,23 +117,34 @@ export class ConsoleHandler {
     const notice = this.#notices.get(noticeKey)
     this.#notices.delete(noticeKey)
     const failedForm = notice?.isFailure ? { target: notice.target, fields: notice.fields } : undefined
-    const exchange = { context, url: new URL(context.req.url), notice, frame: { notice: notice?.notice, failedForm } }
+    const session = context.req.header(SESSION_NAME) ?? ''
+    const frame = { notice: notice?.notice, failedForm }
+    const exchange: Exchange = { context, url: new URL(context.req.url), notice, session, form: {}, frame }
     for (const [name, value] of Object.entries(HEADERS)) context.header(name, value)
     try {
-      this.#activeRequests++
-      if (this.#activeRequests > REQUESTS_MAX)
-        throw new HoldfastError('OVERLOADED', 'too many pages are loading; try again')
       rejectCrossOrigin(context.env.incoming)
+      // This comes before the admission, so that a stranger's unfinished forms cannot lock operators out.
+      if (context.req.method === 'POST') {
+        const { [SESSION_NAME]: ofForm = session, ...form } = await readForm(context.req)
+        exchange.session = ofForm
+        exchange.form = form
+      }
+      using _ = this.#admit()
       return await serve(exchange)
     } catch (error) {
       return this.#respondWithError(exchange, error)
-    } finally {
-      this.#activeRequests--
     }
   }
 
+  #admit(): Disposable {
+    if (this.#activeRequests >= REQUESTS_MAX)
+      throw new HoldfastError('OVERLOADED', 'too many pages are loading; try again')
+    this.#activeRequests++
+    return { [Symbol.dispose]: () => void this.#activeRequests-- }
+  }
+
   async #serve(exchange: Exchange, { section, isLive, get, post }: Route): Promise<Response> {
-    const { context, url, notice } = exchange
+    const { context, url, notice, form } = exchange
     const { req } = context
     exchange.frame = { ...exchange.frame, section, isLive }
     const query = Object.fromEntries(url.searchParams)
@@ -131,16 +152,14 @@ export class ConsoleHandler {
     if (!isRead && (req.method !== 'POST' || post === undefined))
       throw new HttpError(405, 'INVALID_ARGUMENT', 'expected GET')
     return this.#asUser(exchange, async (db, viewer) => {
-      const requestWith = (form: Form | undefined) =>
-        new ConsoleRequest({ ...this.#ports, db }, { ...form, ...query, ...req.param() }, this.#memory, viewer)
+      const requestWith = (fields: Form | undefined) =>
+        new ConsoleRequest({ ...this.#ports, db }, { ...fields, ...query, ...req.param() }, this.#memory, viewer)
       if (isRead)
         return respond(
           exchange,
           200,
           await pageOrWholeText(url, () => get(requestWith(notice?.isSearch ? {} : notice?.fields))),
         )
-      // The body is read only after the login has succeeded.
-      const form = await readForm(req)
       const target = url.pathname + url.search
       const outcome = await this.#submissions.once({ user: viewer.name, url, form }, () =>
         post!(requestWith(form)).then((text) => ({ notice: note('good', text), isFailure: false }), failureOf),
@@ -153,7 +172,7 @@ export class ConsoleHandler {
   #asUser<T>(exchange: Exchange, action: (db: Holdfast, viewer: Viewer) => Promise<T>): Promise<T> {
     const { db } = this.#ports
     if (this.#clients === undefined) return readViewer(db).then((viewer) => action(db, viewer))
-    const ofSession = this.#sessions.loginOf(exchange.context)
+    const ofSession = this.#sessions.loginOf(exchange.session)
     const header = exchange.context.req.header('authorization')
     const login = ofSession ?? (header === undefined ? undefined : parseAuthorization(header))
     if (login === undefined)
@@ -171,20 +190,21 @@ export class ConsoleHandler {
     })
   }
 
-  async #logIn({ context, url }: Exchange, clients: UserClients): Promise<Response> {
-    const { user = '', password = '' } = await readForm(context.req)
+  async #logIn({ context, url, session, form }: Exchange, clients: UserClients): Promise<Response> {
+    const { user = '', password = '' } = form
     try {
       await clients.withClient({ user, password }, readViewer)
     } catch (error) {
       return this.#redirect(context, url, { ...failureOf(error), target: url.pathname + url.search, fields: { user } })
     }
-    this.#sessions.begin(context, { user, password })
-    const next = ownUrl(url.searchParams.get('next'), url)
-    return context.redirect(next === undefined ? '/' : next.pathname + next.search, 303)
+    this.#sessions.end(session)
+    const page = ownUrl(url.searchParams.get('next'), url)
+    const next = page === undefined ? '/' : page.pathname + page.search
+    return context.html(sessionDocument({ session: this.#sessions.begin({ user, password }), next }))
   }
 
-  #logOut({ context }: Exchange): Response {
-    this.#sessions.end(context)
+  #logOut({ context, session }: Exchange): Response {
+    this.#sessions.end(session)
     return context.redirect(PATHS.login, 303)
   }
 
@@ -209,7 +229,7 @@ export class ConsoleHandler {
     if (status === 404 && notice !== undefined)
       return respond(exchange, status, { title: 'Nothing is left here', isStatic: true, body: null })
     const isSearch = url.searchParams.has(SEARCH_FIELD) && !url.searchParams.has('refresh') && notice === undefined
-    const pageOfForm = ownUrl(req.header('referer'), url)
+    const pageOfForm = ownUrl(req.header('holdfast-referrer') ?? req.header('referer'), url)
     if (isSearch && pageOfForm !== undefined && [400, 404].includes(status))
       return this.#redirect(context, pageOfForm, {
         ...failureOf(error),
@@ -221,8 +241,8 @@ export class ConsoleHandler {
     return respond(exchange, status, { title: 'Cannot show this page', isStatic, body: errorNote(error) })
   }
 
-  #redirectToLogin({ context, url }: Exchange): Response {
-    this.#sessions.end(context)
+  #redirectToLogin({ context, url, session }: Exchange): Response {
+    this.#sessions.end(session)
     const page = urlOf(PATHS.login, { next: url.pathname + url.search })
     if (context.req.method !== 'POST') return context.redirect(page, 303)
     const notice = note('bad', 'Nothing was done, because your session has ended. Log in, and submit the form again.')
@@ -244,7 +264,7 @@ function ownUrl(address: string | null | undefined, current: URL): URL | undefin
 
 async function readForm(req: HonoRequest): Promise<Form> {
   const { bodyBytesMax } = gatewayLimits
-  if (Number(req.header('content-length')) <= bodyBytesMax)
+  if (Number(req.header('content-length') ?? (req.header('transfer-encoding') ? Number.NaN : 0)) <= bodyBytesMax)
     return Object.fromEntries(new URLSearchParams(await req.text()))
   throw new HoldfastError('TOO_LARGE', `expected a form with a Content-Length of at most ${bodyBytesMax}`)
 }

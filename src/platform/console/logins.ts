@@ -1,49 +1,49 @@
-/** The sessions of users who have logged in with a browser, and the page on which they do. */
+/**
+ * The sessions of users who have logged in with a browser, and the page on which they do.
+ *
+ * A browser would send a cookie to every port of the host name, and so to the apps on that machine. It therefore keeps
+ * the id of a session in `localStorage`, which belongs to one port, and assets/console/session.js fetches each page.
+ */
 import { randomBytes } from 'node:crypto'
-import type { HttpBindings } from '@hono/node-server'
-import type { Context } from 'hono'
-import { deleteCookie, getCookie, setCookie } from 'hono/cookie'
 import { BoundedMap } from '../../common/base/bounded.js'
 import type { Login } from '../../common/security/credentials.js'
 import { postForm } from './form-controls.js'
 import { html } from './html.js'
 import { PATHS, type Page, urlOf } from './layout.js'
 
-export type ConsoleContext = Context<{ Bindings: HttpBindings }>
+/** The header, or the field of a form, that holds the id of a session. */
+export const SESSION_NAME = 'holdfast-session'
 
 const SESSION_MS = 12 * 3_600_000
 const SESSIONS_MAX = 1_000
 
-/** A cookie holds only a random id. The credentials stay in this process, so a restart ends all sessions. */
+/** A browser gets only a random id. The credentials stay in this process, so a restart ends all sessions. */
 export class BrowserSessions {
   readonly #sessions = new BoundedMap<string, { readonly login: Login; readonly endsAtMs: number }>(SESSIONS_MAX)
 
-  begin(context: ConsoleContext, login: Login): void {
-    this.end(context)
+  /** Returns the id of the new session. */
+  begin(login: Login): string {
     const id = randomBytes(32).toString('base64url')
     this.#sessions.set(id, { login, endsAtMs: Date.now() + SESSION_MS })
-    const secure = 'encrypted' in context.env.incoming.socket
-    // With Strict, a link in an alert would lead to the login page. Posts from other sites fail the check of the origin.
-    setCookie(context, cookieNameOf(context), id, { httpOnly: true, sameSite: 'Lax', secure, path: '/' })
+    return id
   }
 
-  /** Returns the credentials of the request's session, unless it has none or that has ended. */
-  loginOf(context: ConsoleContext): Login | undefined {
-    for (const [id, { endsAtMs }] of this.#sessions) if (endsAtMs <= Date.now()) this.#sessions.delete(id)
-    return this.#sessions.get(getCookie(context, cookieNameOf(context)) ?? '')?.login
+  /** Returns the credentials of a session, unless it is unknown or has ended. */
+  loginOf(id: string): Login | undefined {
+    for (const [each, { endsAtMs }] of this.#sessions) if (endsAtMs <= Date.now()) this.#sessions.delete(each)
+    return this.#sessions.get(id)?.login
   }
 
-  end(context: ConsoleContext): void {
-    const id = getCookie(context, cookieNameOf(context))
-    if (id === undefined) return
+  end(id: string): void {
     this.#sessions.delete(id)
-    deleteCookie(context, cookieNameOf(context), { path: '/' })
   }
 }
 
-/** The ports of a host share their cookies, as when the consoles of two clusters are forwarded to localhost. */
-function cookieNameOf({ req }: ConsoleContext): string {
-  return `holdfast-console-${new URL(req.url).port}`
+/** Renders the document that fetches the page at its own address. After a login, it stores the session and opens `next`. */
+export function sessionDocument(begun?: { session: string; next: string }): string {
+  const data = begun && html` data-session="${begun.session}" data-next="${begun.next}"`
+  return html`<!doctype html><script src="/assets/session.js"${data}></script>
+<noscript>The console needs JavaScript to keep you logged in.</noscript>`.toString()
 }
 
 /** `next` is the page that the user has asked for. */

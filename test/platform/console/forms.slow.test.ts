@@ -1,11 +1,16 @@
 /** The console as an operator uses it: logged in, in one browser, on one cluster with TLS. */
+import { once } from 'node:events'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { serveConsole } from '../../../cli/admin/apps.js'
-import { type App, consumer, graph } from '../../../src/app/index.js'
+import { type App, consumer, graph, task } from '../../../src/app/index.js'
+import { type DeadLetterMessage, keys, shardNumber } from '../../../src/app/model/entity/rows.js'
 import { routes } from '../../../src/platform/console/console.js'
 import { PATHS, urlOf } from '../../../src/platform/console/layout.js'
+import { SESSION_NAME } from '../../../src/platform/console/logins.js'
 import { errorOf, take, upTo } from '../../app/runtime/entities/fixtures.js'
 import { PASSWORD, TlsFixture } from '../../common/security/fixture.js'
 import { CHROMIUM, launchChromium } from '../../support/chromium.js'
@@ -20,6 +25,13 @@ const WIDTHS = [1_360, 390]
 const MARKUP = '</textarea>"><b id=x>'
 /** It gets stuck, with a step whose input can be overridden. */
 const archive = graph('archive', { shards: 1 }, (w) => w.run(chat.upload, w.waitForSignal<string>('room')))
+const note = task('note', (_, _text?: string) => {})
+const revisable = graph('revisable', { shards: 1 }, (w) => w.run(note, w.restartInput<string>('text')))
+const halfDone = graph('half-done', { shards: 1, onFailure: 'fail' }, (w) =>
+  w.after(w.call(Account, 'booked').add(1)).run(chat.upload, 'lobby'),
+)
+/** Its child fails after a command that is not undone, so a retry needs force. */
+const parent = graph('parent', { shards: 1 }, (w) => w.child(halfDone, undefined))
 
 const fixture = new TlsFixture()
 let app: App
@@ -34,6 +46,13 @@ const visit = (path: string) => page.goto(base + path)
 const text = (selector: string) => page.locator(selector).innerText()
 const button = (name: string) => page.locator('button', { hasText: name }).first()
 const navigate = (act: () => Promise<unknown>) => Promise.all([page.waitForEvent('load'), act()])
+const sessionId = () => page.evaluate<string>("localStorage.getItem('session')")
+/** Sends a request with the browser's session. It is a POST if it has a body. */
+const send = async (path: string, body?: string | URLSearchParams) =>
+  fetch(new URL(path, base), {
+    headers: { [SESSION_NAME]: await sessionId() },
+    ...(body !== undefined && { method: 'POST', body }),
+  })
 const screenshot = async (name: string) => {
   if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${name}-${page.viewportSize()!.width}.png`) })
 }
@@ -82,6 +101,21 @@ async function getStuck(id: string): Promise<string> {
   return pathOf(PATHS.run, 'archive', { id })
 }
 
+async function awaitRoom(id: string): Promise<string> {
+  await app.start(archive, undefined, { id })
+  return pathOf(PATHS.run, 'archive', { id })
+}
+
+async function completeGraph(id: string): Promise<string> {
+  await app.invoke(revisable, undefined, { id })
+  return pathOf(PATHS.run, 'revisable', { id })
+}
+
+async function failChild(id: string): Promise<string> {
+  await errorOf(app.invoke(parent, undefined, { id }))
+  return pathOf(PATHS.run, 'parent', { id })
+}
+
 async function openAccount(id: string): Promise<string> {
   await app.entity(Account, id).add(1)
   return pathOf(PATHS.entity, 'account', { id })
@@ -95,6 +129,27 @@ async function failTimer(id: string): Promise<string> {
 async function deadLetter(id: string): Promise<string> {
   await app.entity(chat.Room, id).notify(['ann'])
   return pathOf(PATHS.deadLetters, 'room')
+}
+
+/** No command fails with an unknown outcome at will, so this changes the code in the stored letter. */
+async function doubtfulLetter(id: string): Promise<string> {
+  const path = await deadLetter(id)
+  const prefix = keys.index({ app: 'app', type: 'room', number: shardNumber(id, 4) }, 'deadLetters', id)
+  const { key, value } = await vi.waitUntil(
+    async () => (await take(1, fixture.root.scan<DeadLetterMessage>({ prefix })))[0],
+    WAIT,
+  )
+  await fixture.root.put(key, { ...value, code: 'OUTCOME_UNKNOWN' })
+  return path
+}
+
+async function missCommits(id: string): Promise<string> {
+  await openAccount(id)
+  await app.eraseHistory(Account, id)
+  const late = consumer(id, { source: Account, partitions: 1 }, () => {})
+  const host = await fixture.open(await fixture.as('host-app'), { modules: [late] })
+  onTestFinished(() => host.close())
+  return '/consumers'
 }
 
 async function failCommit(): Promise<string> {
@@ -126,6 +181,9 @@ const FORMS: FormCase[] = [
   [PATHS.run, 'Retry upload', getStuck],
   [PATHS.run, 'Complete upload', getStuck, { data: 'null' }],
   [PATHS.run, 'Override room', getStuck, { data: '"sales"' }],
+  [PATHS.run, 'Retry half-done', failChild],
+  [PATHS.run, 'Send signal room', awaitRoom, { data: '"sales"' }],
+  [PATHS.run, 'Restart from note', completeGraph, { data: '"sales"' }],
   [PATHS.run, 'Send signal approve', awaitApproval],
   [PATHS.run, 'Send update ask', awaitApproval],
   [PATHS.run, 'Queue signal', awaitApproval, { name: 'other' }],
@@ -147,11 +205,13 @@ const FORMS: FormCase[] = [
   [PATHS.entity, 'Retry now', failTimer],
   [PATHS.entities, 'Retry now', () => pathOf(PATHS.entities, 'room', { only: 'timer' })],
   [PATHS.index, 'Rebuild', () => pathOf(PATHS.index, 'account', { name: 'byCents' })],
+  [PATHS.deadLetters, 'Resend', doubtfulLetter],
   [PATHS.deadLetters, 'Resend', deadLetter],
   [PATHS.deadLetters, 'Discard', deadLetter],
   ['/consumers', 'Retry all now', failCommit],
   ['/consumers', 'Skip revision', failCommit],
   ['/consumers', 'Delete app / retired', retireConsumer],
+  ['/consumers', 'Acknowledge', missCommits],
   [PATHS.entities, 'Discard messages', () => pathOf(PATHS.entities, 'room', { only: 'outbox' })],
 ]
 
@@ -164,9 +224,11 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
   beforeAll(async () => {
     await fixture.start(3, { ann: ['admin'], bob: ['monitor', 'inspect:app/*'], eve: ['monitor'] })
     for (const user of ['ann', 'bob', 'eve']) await fixture.root.auth.putUser(user, { password: PASSWORD })
-    app = await fixture.open(await fixture.as('host-app'), { modules: [...chat.modules, ...modules, archive] })
+    app = await fixture.open(await fixture.as('host-app'), {
+      modules: [...chat.modules, ...modules, archive, note, revisable, halfDone, parent],
+    })
     // An outbox counts as blocked only after a while.
-    for (const suffix of [...WIDTHS, 'late']) await app.entity(chat.Room, `blocked-${suffix}`).report()
+    for (const suffix of ['early', 'late']) await app.entity(chat.Room, `blocked-${suffix}`).report()
     const served = await serveConsole(fixture.root, '127.0.0.1:0', {
       tls: null,
       connect: (login) => fixture.as('client', login),
@@ -201,10 +263,36 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
       expect(await text('#account b')).toBe('ann')
     })
 
+    it('does not reach another port of the host', async () => {
+      await using other = createServer((incoming, response) => response.end(JSON.stringify(incoming.headers)))
+      await once(other.listen(0, '127.0.0.1'), 'listening')
+      const id = await sessionId()
+      await page.goto(`http://127.0.0.1:${(other.address() as AddressInfo).port}`)
+      expect(await text('body')).not.toMatch(new RegExp(`cookie|${id}`))
+      expect(await sessionId()).toBeNull()
+      other.closeAllConnections()
+      await page.goBack()
+      expect(await text('#account b')).toBe('ann')
+    })
+
+    it('keeps a live page current', async () => {
+      await visit(await openAccount('live'))
+      await openAccount('live')
+      await expect.poll(async () => JSON.parse(await text('#state')).cents, WAIT).toBe(2)
+    })
+
+    it("is not locked out by strangers' unfinished logins", async () => {
+      const headers = { 'content-length': 9, expect: '100-continue' }
+      const logins = upTo(32).map(() => request(base + PATHS.login, { method: 'POST', headers }).on('error', () => {}))
+      onTestFinished(() => logins.forEach((login) => void login.destroy()))
+      await Promise.all(logins.map((login) => once(login, 'continue')))
+      expect((await send('/data')).status).toBe(200)
+    })
+
     it('ends on the server when its user logs out', async () => {
-      const cookies = await page.context().cookies()
+      const id = await sessionId()
       await navigate(() => button('Log out').dblclick())
-      await page.context().addCookies(cookies)
+      expect((await fetch(base, { headers: { [SESSION_NAME]: id } })).status).toBe(401)
       await visit('/')
       expect(await text('h1')).toBe('Log in')
     })
@@ -212,7 +300,7 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
     it('has ended for a form in another tab, which says that nothing was done', async () => {
       await logIn('ann')
       await visit(pathOf(PATHS.call, 'account'))
-      await page.request.post(base + PATHS.logout)
+      await send(PATHS.logout, '')
       const notice = await submit('Call command', { id: 'late', command: 'add', args: '[1]' })
       expect(notice).toMatch(/^Nothing was done, because your session has ended/)
       expect(await app.entity(Account, 'late').query('cents')).toBe(0)
@@ -226,8 +314,8 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
 
     it.each(['//localhost:1/', 'http://localhost:1/', '/.//localhost:1/'])('does not lead on to %s', async (next) => {
       const body = new URLSearchParams({ user: 'ann', password: PASSWORD })
-      const response = await fetch(base + urlOf(PATHS.login, { next }), { method: 'POST', body, redirect: 'manual' })
-      expect(response.headers.get('location')).toBe('/')
+      const response = await fetch(base + urlOf(PATHS.login, { next }), { method: 'POST', body })
+      expect(await response.text()).toContain('data-next="/"')
     })
 
     it('is not needed by a script, which is challenged, and whose requests are all applied', async () => {
@@ -241,35 +329,34 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
 
   const pagesWithForms = new Set<string>()
 
-  describe.each(WIDTHS)('at %i px', (width) => {
-    beforeAll(async () => {
-      await page.setViewportSize({ width, height: 800 })
-      await logIn('ann')
-    })
+  describe('each form', () => {
+    beforeAll(() => logIn('ann'))
 
     it.each(FORMS.map((each, at) => [...each.slice(0, 2), at] as [string, string, number]))(
-      '%s applies "%s" once after a double click, and when the browser sends it again',
+      '%s fits "%s" at each width, and applies it once after a double click, and when the browser sends it again',
       async (route, label, at) => {
         const [, , prepare, fields] = FORMS[at]!
-        const path = await prepare(`form-${at}-${width}`)
+        const path = await prepare(`form-${at}`)
         pagesWithForms.add(path)
         await vi.waitUntil(() => visit(path).then(() => button(label).count()), { ...WAIT, interval: 200 })
         expect(await page.locator('form[method=post]:not(:has([name=rendered]))').count()).toBe(0)
         await fillIn(label, fields)
-        await screenshot(`form-${at}`)
-        const box = (await page
-          .locator('form', { has: button(label) })
-          .first()
-          .boundingBox())!
-        expect(box.x).toBeGreaterThanOrEqual(0)
-        expect(box.x + box.width).toBeLessThanOrEqual(width)
+        const form = page.locator('form', { has: button(label) }).first()
+        // The click comes at the last width, a phone's, where a button is most likely to be out of reach.
+        for (const width of WIDTHS) {
+          await page.setViewportSize({ width, height: 800 })
+          await screenshot(`form-${at}`)
+          const box = (await form.boundingBox())!
+          expect(box.x).toBeGreaterThanOrEqual(0)
+          expect(box.x + box.width).toBeLessThanOrEqual(width)
+        }
 
         using action = vi.spyOn(routes.get(route) as Required<NonNullable<ReturnType<typeof routes.get>>>, 'post')
-        const posted = page.waitForRequest((request) => request.method() === 'POST')
+        const posted = page.waitForRequest((each) => each.method() === 'POST')
         await navigate(() => button(label).dblclick())
         expect(await page.locator('#notice .good').count(), await text('#notice')).toBe(1)
-        const request = await posted
-        const again = await page.request.post(request.url(), { data: request.postData()! })
+        const first = await posted
+        const again = await send(first.url(), first.postData()!)
         expect(await again.text()).toContain('was not applied again')
         expect(action).toHaveBeenCalledOnce()
       },
@@ -281,9 +368,9 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
     const cents = () => app.entity(Account, 'back').query('cents')
 
     it('has had its effect once for each double click', async () => {
-      expect(await app.entity(Account, 'till').query('cents')).toBe(WIDTHS.length)
-      expect(charges.filter((order) => order === 'from a form')).toHaveLength(WIDTHS.length)
-      const restarted = `form-${FORMS.findIndex(([, label]) => label === 'Restart run')}-390`
+      expect(await app.entity(Account, 'till').query('cents')).toBe(1)
+      expect(charges.filter((order) => order === 'from a form')).toHaveLength(1)
+      const restarted = `form-${FORMS.findIndex(([, label]) => label === 'Restart run')}`
       await expect.poll(() => charges.filter((order) => order === restarted), WAIT).toHaveLength(2)
     })
 
@@ -320,9 +407,8 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
     })
 
     it('is refused if another console process has shown it', async () => {
-      const response = await page.request.post(base + pathOf(PATHS.call, 'account'), {
-        form: { ...call, rendered: `other/${performance.now()}` },
-      })
+      const form = new URLSearchParams({ ...call, rendered: `other/${performance.now()}` })
+      const response = await send(pathOf(PATHS.call, 'account'), form)
       expect(await response.text()).toContain('Nothing was done, because the console has restarted')
       expect(await cents()).toBe(12)
     })
@@ -449,6 +535,7 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
       await visit(await prepare())
       await visit((await page.locator('a', { hasText: 'Show all' }).first().getAttribute('href'))!)
       expect(await text('body')).toContain(JSON.stringify(long))
+      await page.goBack()
     })
 
     it.each([['[draft] one'], ['"quoted"'], ['[1]'], [['user', 7]], [Uint8Array.of(255, 1)]])(
@@ -487,7 +574,7 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
     await logIn('bob')
     const lists = ['/workflows', '/apps/app', pathOf(PATHS.entities, 'account')]
     for (const path of [...paths, ...lists, ...[...pagesWithForms].filter((each) => !each.includes('id=form'))]) {
-      const markup = await (await page.request.get(base + path)).text()
+      const markup = await (await send(path)).text()
       expect(markup.split('<main>')[1], path).not.toMatch(
         /method="post"|Cannot show|class="button primary"|>Start a run</,
       )
@@ -505,7 +592,7 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
     )
     const pages = [...routes.keys()].map(async (pattern) => {
       const path = urlOf(pattern, { app: 'app', type: pattern.startsWith('/workflows') ? 'pay' : 'account', id: 1 })
-      return [pattern, (await (await page.request.get(base + path)).text()).replaceAll(/<[^>]*>/g, ' ')] as const
+      return [pattern, (await (await send(path)).text()).replaceAll(/<[^>]*>/g, ' ')] as const
     })
     // The clients of this test wait for two minutes, and would then fail with another message.
     for (const [pattern, shown] of await Promise.all(pages))

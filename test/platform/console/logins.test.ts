@@ -1,24 +1,15 @@
-import type { HttpBindings } from '@hono/node-server'
-import { Hono } from 'hono'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { BrowserSessions } from '../../../src/platform/console/logins.js'
 
-it('a session ends twelve hours after its login, even if it is in use', async () => {
+it('a session ends twelve hours after its login, even if it is in use', () => {
   vi.useFakeTimers({ toFake: ['Date'] })
   onTestFinished(() => void vi.useRealTimers())
   const sessions = new BrowserSessions()
-  const router = new Hono<{ Bindings: HttpBindings }>()
-  router.post('/', (context) => {
-    sessions.begin(context, { user: 'ann', password: 'secret' })
-    return context.text('')
-  })
-  router.get('/', (context) => context.json(sessions.loginOf(context) !== undefined))
-  const login = await router.request('/', { method: 'POST' }, { incoming: { socket: {} } })
-  const cookie = login.headers.get('set-cookie')!.split(';')[0]!
-  const isLoggedInAfter = async (hours: number) => {
+  const id = sessions.begin({ user: 'ann', password: 'secret' })
+  const isLoggedInAfter = (hours: number) => {
     vi.setSystemTime(Date.now() + hours * 3_600_000)
-    return (await router.request('/', { headers: { cookie } })).json()
+    return sessions.loginOf(id) !== undefined
   }
-  expect(await isLoggedInAfter(11.9)).toBe(true)
-  expect(await isLoggedInAfter(0.1)).toBe(false)
+  expect(isLoggedInAfter(11.9)).toBe(true)
+  expect(isLoggedInAfter(0.1)).toBe(false)
 })
