@@ -1,6 +1,6 @@
 /** A run refuses what an entity does: NaN in the state that it passes on, and options where they would be dropped. */
 import { describe, expect, it } from 'vitest'
-import { graph, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
+import { entity, graph, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { errorOf } from '../entities/fixtures.js'
 import { PRODUCTION, startIn, withHost } from './fixtures.js'
 
@@ -8,6 +8,11 @@ type Handler = (ctx: WorkflowContext<unknown>, input: unknown) => Promise<unknow
 
 const charge = task('charge', (_, cents: number, ..._ignored: object[]) => cents)
 const fetchPage = task('fetch-page', (_, options: { timeout: number }) => options.timeout)
+const Account = entity(
+  'account',
+  { shards: 1, initialState: () => ({}), events: {} },
+  { commands: { add: (_, cents: number, ..._ignored: object[]) => cents } },
+)
 const continueWith =
   (next: unknown): Handler =>
   async (ctx, input) =>
@@ -16,7 +21,7 @@ const continueWith =
 function resultOf(format: number, flow: object, input: unknown = 'first'): Promise<string> {
   let result = ''
   return withHost(
-    [flow, charge, fetchPage],
+    [flow, charge, fetchPage, Account],
     async (scenario) => {
       const run = await startIn(format, scenario, () => scenario.app.start('flow', input))
       result = await errorOf(run.result({ timeout: '2s' }))
@@ -30,6 +35,7 @@ const MISTAKES: [string, Handler, RegExp][] = [
   ['an invalid date for the next round', continueWith([new Date('?')]), /the input\[0\] is an invalid date/],
   ['options after the arguments', (ctx) => ctx.run(charge, 1, { timeout: '5s' }), /argument 2 .* timeout/],
   ['a key after the arguments', (ctx) => ctx.run(charge, 1, { idempotencyKey: 'k' }), /argument 2 .* idempotencyKey/],
+  ['a key in a call', (ctx) => ctx.call(Account, 'a').add(1, { idempotencyKey: 'k' }), /argument 2 .* exactly once/],
   [
     'options in a compensation',
     (ctx) => ctx.run(charge, 1).compensate((undo) => undo.run(charge, 1, { maxAttempts: 9 })),

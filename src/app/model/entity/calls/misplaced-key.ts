@@ -8,17 +8,22 @@ import { isRecord } from '../values/equality.js'
 
 const HANDLE_OPTIONS: readonly string[] = ['idempotencyKey', 'timeout', 'consistency']
 
-/**
- * A command declares the arguments that have a schema, or else the parameters that its function's `length` counts.
- *
- * @throws ValidationError if an argument beyond those looks like the options of a handle, with an idempotency key.
- */
-export function expectNoMisplacedKey(definition: EntityDefinition, name: string, args: readonly unknown[]): void {
+/** A command declares the arguments that have a schema, or else the parameters that its function's `length` counts. */
+export function describeMisplacedKey(
+  definition: EntityDefinition,
+  name: string,
+  args: readonly unknown[],
+): string | null {
   // The function's first parameter is the context.
   const declared = definition.commandSchemas.get(name)?.length ?? definition.commands.get(name)!.length - 1
   const at = findUndeclared(args, declared, (value) => isOptions(value, HANDLE_OPTIONS) && 'idempotencyKey' in value)
-  if (at === undefined) return
-  const problem = `argument ${at + 1} is an idempotency key, for which ${name} declares no parameter`
+  return at === undefined ? null : `argument ${at + 1} is an idempotency key, for which ${name} declares no parameter`
+}
+
+/** @throws ValidationError if an undeclared argument looks like the options of a handle, with an idempotency key. */
+export function expectNoMisplacedKey(definition: EntityDefinition, name: string, args: readonly unknown[]): void {
+  const problem = describeMisplacedKey(definition, name, args)
+  if (problem === null) return
   const advice = `write withOptions({ idempotencyKey }).${name}(…), or declare the argument in schemas`
   throw new ValidationError(`the call of ${name}`, [{ path: [], message: `${problem}; ${advice}` }])
 }
