@@ -125,6 +125,8 @@ export interface ChildOptions {
    * prefix of its own.
    */
   readonly parentScope?: ValueKey | undefined
+  /** The parent's `RunState.format`. */
+  readonly format?: number
 }
 
 export interface StartChild extends Pick<ParentLink, 'depth' | 'tag'> {

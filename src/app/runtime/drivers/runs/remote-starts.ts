@@ -73,7 +73,7 @@ export class RemoteStarts {
     if (builder === undefined) return false
     const { type } = this.#shard.key
     const { input, isParsed, messages, child, version } = start
-    const isNew = keepsRulesOf09(formatOfNewRun(this.#shard.definition))
+    const isNew = keepsRulesOf09(formatOfNewRun(this.#shard.definition, start.isFromRun ? child : undefined))
     const encoded = encode({ input, isParsed, keepsRulesOf09: isNew, messages, child } satisfies StartToBuild)
     builder.worker.send({ op: 'build', type, id, task: builder.task, start: encoded }, (reply) => {
       if (reply.type !== 'outcomes') return respond(unavailable(missingStartVersionProblem(type, version)))

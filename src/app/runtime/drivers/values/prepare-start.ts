@@ -50,7 +50,7 @@ export async function prepareStart(
   { call, current }: { call: Call; current: RunState | undefined },
 ): Promise<PreparedStart> {
   const reference = inputOf(decodeArguments(call.args)) as LargeValue
-  const { version, child, isParsed = false } = newRunOf(call, current) ?? {}
+  const { version, child, isFromRun, isParsed = false } = newRunOf(call, current) ?? {}
   const { key, shard } = activation
   const build = (input: unknown) => {
     const invocation = { handler: `the command ${call.name}`, input: call.args }
@@ -59,7 +59,7 @@ export async function prepareStart(
       invocation,
     )
   }
-  const isNew = keepsRulesOf09(formatOfNewRun(shard.definition))
+  const isNew = keepsRulesOf09(formatOfNewRun(shard.definition, isFromRun ? child : undefined))
   const start = { type: key.shard.type, id: key.id, reference, child, keepsRulesOf09: isNew }
   try {
     return await buildFromLargeInput(values, start, build)

@@ -59,3 +59,28 @@ it.each<[string, (ctx: WorkflowContext) => Promise<unknown>, unknown]>([
     PRODUCTION,
   )
 })
+
+it.each([
+  ['before', FORMAT_OF_0_9 - 1, 'completed'],
+  ['after', FORMAT_OF_0_9, 'stuck'],
+])('the later descendants of a run that began %s the upgrade have its rules', (_, format, status) => {
+  const token = workflow('token', { shards: 1 }, async (_ctx, bytes: number) => randomBytes(bytes).length)
+  const tokens = workflow('tokens', { shards: 1 }, (ctx) => ctx.map(token, [1, 2]))
+  const order = workflow('order', { shards: 1 }, async (ctx) => {
+    await ctx.waitForSignal('upgraded')
+    return ctx.child(tokens, undefined)
+  })
+  return withHost(
+    [order, tokens, token],
+    async ({ app, cluster }) => {
+      await setAppFormat(cluster, format)
+      const run = await app.start('order')
+      await descriptionWhen(cluster, run, hasStep('upgraded'))
+      await setAppFormat(cluster, FORMAT_OF_0_9)
+      await run.signal('upgraded')
+      await cluster.clock.sleep('10s')
+      expect((await run.describe()).status).toBe(status)
+    },
+    PRODUCTION,
+  )
+})
