@@ -174,6 +174,31 @@ describe.runIf(CHROMIUM !== undefined)('the template chat (needs Chromium)', () 
       expect(await other.field.inputValue()).toBe('Is anybody there?')
     })
 
+    it('gives back a question after reloads in an outage, and forgets it once it is sent', async () => {
+      const guest = await browser.newContext()
+      onTestFinished(() => guest.close())
+      let outage!: Outage
+      const other = await Tab.open(guest, deployment.url, async (page) => {
+        outage = await Outage.of(page)
+      })
+      await other.click('What is the weather in Oslo?')
+      await other.finalAnswer()
+      await outage.begin()
+      await other.ask('Is anybody there?')
+      await other.page.reload()
+      await other.sees('The server cannot be reached.')
+      outage.end()
+      await other.sees('Your question may not have arrived.')
+      await other.page.reload()
+      expect(await other.field.inputValue()).toBe('Is anybody there?')
+      await other.ask('Is anybody there?')
+      await other.finalAnswer()
+      await other.page.reload()
+      await other.finalAnswer()
+      expect(await other.page.locator('article.user').count()).toBe(2)
+      expect(await other.field.inputValue()).toBe('')
+    })
+
     it("keeps a user's conversations apart, and lists the latest first", async () => {
       await tab.openNewChat()
       await tab.ask('An email, please')

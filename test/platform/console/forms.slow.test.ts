@@ -20,7 +20,7 @@ import { WAIT } from '../../support/wait.js'
 import * as chat from './chat.js'
 import { Account, approval, charges, modules, pay, tick, yearlyWith } from './forms-app.js'
 
-const SCREENSHOTS = process.env.HOLDFAST_FORM_SCREENSHOTS
+const SCREENSHOTS = process.env.HOLDFAST_SCREENSHOTS
 const WIDTHS = [1_360, 390]
 const MARKUP = '</textarea>"><b id=x>'
 /** It gets stuck, with a step whose input can be overridden. */
