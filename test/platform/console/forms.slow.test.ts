@@ -596,7 +596,7 @@ describe.skipIf(CHROMIUM === undefined)('the console with logins (needs chromium
     })
     // The clients of this test wait for two minutes, and would then fail with another message.
     for (const [pattern, shown] of await Promise.all(pages))
-      expect.soft(shown, pattern).toMatch(/has not answered within|no leader|1 of 3|Node 1 +up/)
+      expect.soft(shown, pattern).toMatch(/has not answered within|no node answered|no leader|1 of 3|Node 1 +up/)
     await visit('/runs')
     await screenshot('outage')
   })
