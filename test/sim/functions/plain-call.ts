@@ -1,6 +1,6 @@
 /** The state of one call of the oracle: its open steps, and what it expects of the run. */
 import { isDeepStrictEqual } from 'node:util'
-import { CancelledError } from '../../../src/app/index.js'
+import { CancelledError, StepFailedError } from '../../../src/app/index.js'
 import type { JournalOutcome } from '../../../src/app/model/workflow/api/types.js'
 import { rejectionOf } from '../../../src/app/model/workflow/errors/step-failed-error.js'
 import type { StoredOutcome } from '../../../src/app/model/workflow/rows/journal.js'
@@ -111,6 +111,7 @@ export class PlainCall {
   #isDelivering = false
   readonly conditions = new Set<Condition>()
   runningHandlers = 0
+  runningSignalHandlers = 0
   runningCleanups = 0
   turn!: IndexedTurn
   readonly #stop: RunFacts['stop']
@@ -122,6 +123,8 @@ export class PlainCall {
   #stopReason: 'cancel' | 'timeout' | 'failure' | undefined
   /** A worker learns of a stop some time after it. */
   #knowsOfStop = false
+  /** A return that does not count yet. During a turn, it is also in `expected.ending`. */
+  #held: Ending | undefined
   #asked: string[] = []
   #ended: string[] = []
 
@@ -131,7 +134,7 @@ export class PlainCall {
   }
 
   async takeTurn(turn: IndexedTurn, start: () => Promise<Receipt>): Promise<void> {
-    const hadEnded = this.expected.ending !== undefined
+    const before = this.expected.ending
     for (const { name, type } of turn.steps) if (type === 'handler') this.#listeners.add(name)
     if (turn.outcome === undefined && this.#hasStarted) return
     this.#hasStarted = true
@@ -143,6 +146,7 @@ export class PlainCall {
     this.#ended = []
     if (this.#stop !== undefined && turn.ordinal >= this.#stop.turns) this.#stopReason ??= this.#stop.reason
     if (turn.patches?.includes('#unwinding')) this.#knowsOfStop = true
+    if (this.#held !== undefined) this.end(this.#held)
     if (turn.outcome !== undefined) this.#deliver(turn.outcome)
     else
       start().then(
@@ -153,7 +157,8 @@ export class PlainCall {
     while (this.#goesOn() && this.#maybeWakeCondition())
     if (this.#goesOn()) this.#startConditionTimers()
     for (const { step } of this.#queued) this.report(`${step} was taken from the inbox, but has no handler`)
-    this.#compare(turn, hadEnded ? undefined : this.expected.ending)
+    if (before === undefined) this.#maybeHoldReturn()
+    this.#compare(turn, this.expected.ending === before ? undefined : this.expected.ending)
   }
 
   ask<T>(scope: Scope, kind: OpenStep['kind'], target: string): { name: string; promise: Promise<T> } {
@@ -222,6 +227,19 @@ export class PlainCall {
     this.#knowsOfStop = true
   }
 
+  /** A run must not complete after the failure of a step has escaped the handler of a signal. */
+  onSignalHandlerError(error: unknown): void {
+    const { ending } = this.expected
+    const causes: unknown[] = error instanceof AggregateError ? error.errors : [error]
+    const isFromSteps = causes.every((cause) => cause instanceof StepFailedError)
+    const overrules = this.#held !== undefined || (isFromSteps && !this.#knowsOfStop)
+    if (ending !== undefined && 'result' in ending && overrules) {
+      this.expected.events.push('returns overruled by a handler')
+      delete this.expected.ending
+    }
+    this.end({ error })
+  }
+
   report(problem: string): void {
     this.expected.problems.push(`in entry ${this.turn.index}, ${problem}`)
   }
@@ -235,6 +253,18 @@ export class PlainCall {
     const closed = hasContinued ? ['handler', 'signal'] : ['handler']
     const steps = [...this.#open].filter(([, { kind }]) => !closed.includes(kind)).map(([name]) => name)
     return [...new Set([...this.#cleanup(), ...(hasReturned ? [] : steps)])]
+  }
+
+  /** A return waits while a signal's handler runs, and a step other than a child may still fail. It ends the handlers. */
+  #maybeHoldReturn(): void {
+    const { ending } = this.expected
+    const mayFail = ({ kind, target, hasLost }: OpenStep) => kind === 'work' && target !== 'child' && !hasLost
+    const isAtRisk = this.runningSignalHandlers > 0 && !this.#knowsOfStop && this.#open.values().some(mayFail)
+    this.#held = isAtRisk && ending !== undefined && 'result' in ending ? ending : undefined
+    if (this.#held === undefined) return
+    this.expected.events.push('turns that held a return')
+    delete this.expected.ending
+    for (const [name, { kind }] of this.#open) if (kind === 'handler') this.#open.delete(name)
   }
 
   #newName(target: string): string {

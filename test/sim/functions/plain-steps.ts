@@ -118,14 +118,16 @@ export class PlainSteps implements Steps, Scope {
   async #handle(name: string, handler: MessageHandler, value: number): Promise<void> {
     const call = this.#call
     call.runningHandlers++
+    if (name !== UPDATE) call.runningSignalHandlers++
     try {
       const answer = await handler(value)
       if (name === UPDATE) call.expected.answers.set(value, answer)
     } catch (error) {
       if (name === UPDATE) call.expected.answers.set(value, codeOf(error))
-      else if (!isCancelled(error)) call.end({ error })
+      else if (!isCancelled(error)) call.onSignalHandlerError(error)
     }
     call.runningHandlers--
+    if (name !== UPDATE) call.runningSignalHandlers--
   }
 }
 

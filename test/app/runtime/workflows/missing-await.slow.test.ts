@@ -41,7 +41,7 @@ function withOrder(start: Start, shape: Shape, check: (scenario: Scenario, provi
   const { busyMs, onFailure, continues } = shape
   const order = workflow(
     'order',
-    { shards: 1, ...(onFailure && { onFailure }), output: z.string() },
+    { shards: 1, cleanupTimeout: '1m', ...(onFailure && { onFailure }), output: z.string() },
     async (ctx, isNext: unknown) => {
       if (isNext) return 'done'
       void start(ctx, () => ctx.step('charge', provider.charge))
@@ -151,6 +151,57 @@ describe.each([
   ])('lets the run complete if %s handles it, and is not awaited', (_, start) =>
     withOrder(start, { busyMs }, async ({ app }) => expect(await app.invoke('order')).toBe('done')),
   )
+})
+
+describe("the step of a signal's handler that fails after the return", () => {
+  const start: Start = (ctx, charge) => ctx.onSignal('tip', async () => void (await charge()))
+
+  it('makes the run stuck until it is retried', () =>
+    withOrder(start, { busyMs: 1_000 }, async ({ app, hosts }, provider) => {
+      const run = await app.start('order')
+      await run.signal('tip')
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*charge.*declined/)
+      await hosts[0]!.restart()
+      provider.isRepaired = true
+      await run.retry()
+      expect(await run.result()).toBe('done')
+      expect(provider.charges).toBe(1)
+    }))
+
+  it("fails a run with onFailure: 'fail'", () =>
+    withOrder(start, { busyMs: 1_000, onFailure: 'fail' }, async ({ app }) => {
+      const run = await app.start('order')
+      await run.signal('tip')
+      await expect(run.result()).rejects.toThrow('declined')
+    }))
+
+  it.each([
+    ['stuck', { catches: false }],
+    ['failed', { catches: false, onFailure: 'fail' }],
+    ['completed', { catches: true }],
+  ] as const)('leaves the run %s if the handler was asleep at the return, with %o', (status, { catches, ...shape }) => {
+    const sleepsFirst: Start = (ctx, charge) =>
+      ctx.onSignal('tip', async () => {
+        await ctx.sleep('later', '20s')
+        await (catches ? charge().catch(() => {}) : charge())
+      })
+    return withOrder(sleepsFirst, { busyMs: 1_000, ...shape }, async ({ app, hosts, cluster }, provider) => {
+      const run = await app.start('order')
+      await run.signal('tip')
+      await cluster.clock.sleep('5s')
+      await hosts[0]!.restart()
+      await cluster.clock.sleep('45s')
+      expect((await run.describe()).status).toBe(status)
+      if (status !== 'stuck') return
+      // The `cleanupTimeout` must not complete it.
+      await cluster.clock.sleep('1m')
+      expect((await run.describe()).status).toBe('stuck')
+      provider.isRepaired = true
+      await run.retry()
+      await cluster.clock.sleep('10s')
+      expect([(await run.describe()).status, provider.charges]).toEqual(['completed', 1])
+    })
+  })
 })
 
 it('a failed child that is not awaited lets its parent complete', () => {

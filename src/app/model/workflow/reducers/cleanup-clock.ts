@@ -8,6 +8,7 @@
 
 import type { FunctionRun, FunctionState, RunState } from '../state/run.js'
 import { indexOf } from '../state/step-index.js'
+import { awaitsRepairAfterReturn } from '../steps/function-steps.js'
 
 /** Call it whenever a cleanup gets a new deadline. */
 export function resetCleanupClock(state: FunctionState): void {
@@ -23,11 +24,11 @@ export function cleanupDeadlineOf({ phase, cancellation, cleanupClock }: Functio
   return stoppedAt !== undefined && stoppedAt < deadline ? undefined : deadline
 }
 
-/** Stops or starts the clock after an event. A stuck run may never go on by itself, so its time counts. */
+/** Stops or starts the clock after an event. A stuck run may never go on by itself, so its time counts, unless the timeout would hide a failure. */
 export function advanceCleanupClock(run: FunctionRun, at: number): void {
   if (run.function.cleanupClock === undefined) return
   const mayBeQueued = run.status !== 'stuck' && indexOf(run).total('workUnderWay') > 0
-  if (mayBeQueued) stopCleanupClock(run, at)
+  if (mayBeQueued || awaitsRepairAfterReturn(run)) stopCleanupClock(run, at)
   else startCleanupClock(run, at)
 }
 

@@ -5,7 +5,14 @@
  */
 
 import type { CancelReason } from '../api/types.js'
-import { allSteps, type FunctionRun, type FunctionState, mainStepOf, type RunState } from '../state/run.js'
+import {
+  allSteps,
+  type FunctionRun,
+  type FunctionState,
+  keepsRulesOf09,
+  mainStepOf,
+  type RunState,
+} from '../state/run.js'
 import {
   childrenOf,
   hasCompensation,
@@ -61,7 +68,7 @@ export function isBroken(run: FunctionRun): boolean {
 export function collectOutcome(run: FunctionRun, step: StepState, at: number): void {
   const state = run.function
   // An operator has repaired the step, or the function no longer waits for a repair.
-  if (step.delivery === 'uncaught' && (step.status !== 'stuck' || state.phase.name !== 'active')) delete step.delivery
+  if (step.delivery === 'uncaught' && (step.status !== 'stuck' || !mayAwaitRepair(run))) delete step.delivery
   if (step.delivery !== undefined || isInDoubt(step)) return
   if (isActionStep(step)) settleFailure(run, step, at)
   // A cancelled child that is stuck in its compensations can have no new effect. It counts as ended, so that the parent
@@ -75,6 +82,20 @@ export function collectOutcome(run: FunctionRun, step: StepState, at: number): v
   touch(step)
   state.ready.push(step.number)
   state.wakeups++
+}
+
+function mayAwaitRepair(run: FunctionRun): boolean {
+  return run.function.phase.name === 'active' || finishesHandlers(run)
+}
+
+/** Whether the function has returned, and the run must not complete, because a handler has not caught a step's failure. */
+export function awaitsRepairAfterReturn(run: FunctionRun): boolean {
+  return finishesHandlers(run) && functionSteps(run).some(({ delivery }) => delivery === 'uncaught')
+}
+
+function finishesHandlers(run: FunctionRun): boolean {
+  const { phase, ending, unwinding } = run.function
+  return phase.name === 'cleanup' && ending?.type === 'returned' && unwinding === undefined && keepsRulesOf09(run)
 }
 
 /** The round that asked for the step is over. Unlike an abandoned outcome, this one is not delivered after a restart either. */

@@ -1,8 +1,18 @@
 import { AsyncResource } from 'node:async_hooks'
 import type { Deadline } from '../../../../common/base/deadline.js'
 import { invalid } from '../../../model/workflow/graphs/graph.js'
+import type { Handlers } from './handlers.js'
 import { lostBranchOf, type Scope } from './scopes.js'
 import type { StepTarget } from './step-target.js'
+
+const LATE_ADVICE =
+  'use ctx.waitForSignal with this timeout instead of a handler, or let the handler ignore what it gets once ctx.nowMs is past the deadline, and pass timeout: 0 here to test the present'
+
+interface ConditionsDeps extends StepTarget {
+  readonly nowMs: number
+  readonly refusesMistakesOf09: boolean
+  readonly handlers: Pick<Handlers, 'latest'>
+}
 
 interface Condition {
   readonly predicate: () => unknown
@@ -14,6 +24,8 @@ interface Condition {
   readonly reject: (error: unknown) => void
   /** The name of the condition's step. Null during the turn that has made the condition. */
   step: string | null
+  /** Set if a handler had taken a late message by the end of that turn. From then on, the run keeps the order. */
+  doubt?: string | undefined
 }
 
 /**
@@ -25,10 +37,10 @@ interface Condition {
  * A condition in a branch that has lost its `ctx.race` is no longer checked, and waits to be cancelled.
  */
 export class Conditions {
-  readonly #target: StepTarget
+  readonly #target: ConditionsDeps
   readonly #open = new Set<Condition>()
 
-  constructor(target: StepTarget) {
+  constructor(target: ConditionsDeps) {
     this.#target = target
   }
 
@@ -70,18 +82,30 @@ export class Conditions {
   }
 
   /** Calls the predicate. Returns whether the condition has ended, because the predicate holds or has thrown. */
-  #maybeSettle({ predicate, context, resolve, reject }: Condition): boolean {
+  #maybeSettle(condition: Condition): boolean {
+    const { predicate, context, resolve, reject } = condition
+    if (condition.step === null) condition.doubt = this.#doubtAbout(condition)
     try {
       const holds = context.runInAsyncScope(predicate)
       if (!holds) return false
       this.#target.guard('condition', () => {
         if (holds instanceof Promise) throw invalid('the predicate returned a promise; it must only read variables')
+        if (condition.doubt !== undefined && this.#target.refusesMistakesOf09) throw invalid(condition.doubt)
         resolve(true)
       })
     } catch (error) {
       reject(error)
     }
     return true
+  }
+
+  /** A predicate reads only the present. Once a handler has taken a late message, nobody can tell whether it held in time. */
+  #doubtAbout({ deadline }: Condition): string | undefined {
+    const { name, arrivedAt } = this.#target.handlers.latest
+    const dueMs = deadline?.notBefore
+    if (dueMs === undefined || dueMs >= Math.min(this.#target.nowMs, arrivedAt)) return undefined
+    const problem = `a handler has already taken ${name}, which arrived ${arrivedAt - dueMs} ms after the deadline`
+    return `${problem}, so the predicate may not have held in time; ${LATE_ADVICE}`
   }
 
   #addStep(condition: Condition): void {

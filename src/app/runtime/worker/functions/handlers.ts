@@ -25,6 +25,8 @@ export interface ReceivedSignal {
   readonly name: string
   readonly step: string
   readonly update: string | undefined
+  /** Unknown in a run that Holdfast 0.8 has begun. */
+  readonly arrivedAt: number | undefined
 }
 
 export interface Callbacks {
@@ -55,6 +57,10 @@ interface Registration extends Callbacks {
 export class Handlers {
   /** The number of calls that have not ended. */
   running = 0
+  /** How many of those are for signals. */
+  runningForSignals = 0
+  /** Of the messages that handlers have taken, the one that arrived last. */
+  latest = { name: '', arrivedAt: Number.NEGATIVE_INFINITY }
   /** A validator is running. A replay skips it, so it must not use `ctx`. */
   isValidating = false
   /** The run is stopping, and has cancelled the handlers outside `ctx.nonCancellable`. */
@@ -122,6 +128,8 @@ export class Handlers {
   }
 
   deliver(message: ReceivedSignal, data: unknown): void {
+    const { name, arrivedAt } = message
+    if (arrivedAt !== undefined && arrivedAt > this.latest.arrivedAt) this.latest = { name, arrivedAt }
     const registration = this.#byAddress.get(addressOf(message))!
     registration.context.runInAsyncScope(() => runAsRoot(() => this.#call(registration, message, data)))
   }
@@ -139,6 +147,7 @@ export class Handlers {
     const { name, step, update } = message
     const guard = (action: () => void) => target.guard(labelOf(spec), action)
     this.running++
+    if (update === undefined) this.runningForSignals++
     try {
       const returned = handler(data)
       // Await only a promise, so that a synchronous handler counts as finished before any code that it has woken runs.
@@ -152,6 +161,7 @@ export class Handlers {
       else if (!isCancellation(error)) target.onHandlerError(error, message)
     }
     this.running--
+    if (update === undefined) this.runningForSignals--
   }
 
   #encodeReply(name: string, reply: unknown): Uint8Array {

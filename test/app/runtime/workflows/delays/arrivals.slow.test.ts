@@ -43,6 +43,43 @@ describe.each([
     })
   })
 
+  describe.each(['before', 'after'])('a condition past its deadline, whose handler is set %s the delay', (when) => {
+    const refused = format === 10 ? /approve, which arrived 40\d{3} ms after the deadline.*timeout: 0/ : /^approved/
+    it.each([
+      ['a late approval', 50_000, true, 'number', refused],
+      ['a late approval', 50_000, true, 'date', refused],
+      ['a late approval', 50_000, true, 'zero', /^approved/],
+      ['a late denial', 50_000, false, 'number', /^expired/],
+      ['a timely approval', 9_000, true, 'number', /^approved/],
+    ] as const)('with %s (%d ms, %s) and a %s', (_, afterMs, answer, form, expected) => {
+      const handler = async (ctx: Ctx) => {
+        const dueMs = ctx.nowMs + 10_000
+        let isApproved: unknown
+        const listen = () =>
+          ctx.onSignal('approve', (value) => {
+            isApproved = value
+          })
+        if (when === 'before') listen()
+        await ctx.sleep('prepare', '1m')
+        if (when === 'after') listen()
+        await ctx.sleep('settle', '20s')
+        const timeout = { number: dueMs - ctx.nowMs, date: new Date(dueMs), zero: 0 }[form]
+        return verdictOf(await ctx.condition(() => isApproved === true, { timeout }))
+      }
+      return withFlow(handler, async (setup) => {
+        const { app, cluster, hosts } = setup
+        const run = await startIn(format, setup, () => app.start('flow'))
+        const { startedAt } = await run.describe()
+        await cluster.clock.sleep(startedAt + afterMs + 500 - app.nowMs())
+        await run.signal('approve', answer)
+        // The arrival must come from the journal.
+        await cluster.clock.sleep(startedAt + 65_000 - app.nowMs())
+        await hosts[0]!.restart()
+        expect(await run.result({ timeout: '10m' }).catch((error: Error) => error.message)).toMatch(expected)
+      })
+    })
+  })
+
   it(`a graph with a negative timeout is ${late}`, () => {
     const decide = task('decide', (_, isApproved: unknown, _other: null) => verdictOf(isApproved))
     const claim = graph('claim', (w) =>
