@@ -123,7 +123,6 @@ export function contentsSuite(): void {
 
     it.each([
       ['langgraph', '@langchain/langgraph-checkpoint', 'HoldfastSaver'],
-      ['keyv', 'keyv', 'KeyvHoldfast'],
       ['express-session', 'express-session', 'HoldfastStore'],
       ['fastify-session', '@fastify/session', 'HoldfastStore'],
       ['rate-limiter-flexible', 'rate-limiter-flexible', 'RateLimiterHoldfast'],
@@ -135,6 +134,11 @@ export function contentsSuite(): void {
       const code = `console.log(...Object.keys(require('holdfast/${adapter}')))`
       expect(await sdkOnly.run(`cd ${adapter}; node --input-type=commonjs -e "${code}"`)).toBe(`${exported}\n`)
       expect(readJson(join(modules, 'holdfast/package.json')).peerDependenciesMeta[peer]).toEqual({ optional: true })
+    })
+
+    it('has holdfast/keyv, which needs no other package', async () => {
+      const code = "console.log(...Object.keys(require('holdfast/keyv')))"
+      expect(await sdkOnly.run(`node --input-type=commonjs -e "${code}"`)).toBe('KeyvHoldfast\n')
     })
   })
 
