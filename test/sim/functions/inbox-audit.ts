@@ -10,6 +10,7 @@ interface Arrival {
   readonly value: number
   /** How many turns the run had taken. */
   readonly turns: number
+  readonly timeMs: number
   readonly isAfterStop: boolean
   /** From this turn on, it is no longer in the inbox. */
   readonly droppedAt: number
@@ -34,6 +35,7 @@ export async function inboxProblems(run: Run, evidence: Evidence): Promise<strin
       name: event.step!,
       value: event.value as number,
       turns: turnsBefore(history, event),
+      timeMs: event.timestamp,
       isAfterStop: stop !== undefined && event.timestamp > stop.timestamp,
       droppedAt: droppedAt(event, evidence),
     }))
@@ -133,11 +135,14 @@ function requeuedByRestarts(arrivals: readonly Arrival[], { history, calls, with
     })
 }
 
-/** A timeout is known to be later than a message only if the message and its listener were there when the timer began. */
-function isDue({ name, turns }: Arrival, { target, since, message, listeners }: Wakeup): boolean {
+/**
+ * A timeout is known to be later than a message only if the message and its listener were there when the timer began. That is
+ * at the time of its turn, and not when the turn is recorded.
+ */
+function isDue({ name, turns, timeMs }: Arrival, { target, since, sinceMs, message, listeners }: Wakeup): boolean {
   const listener = listeners.find((each) => each.target === name)
   if (message !== undefined) return listener !== undefined || name === target
-  return listener !== undefined && listener.since <= since && turns <= since
+  return listener !== undefined && listener.since <= since && turns <= since && timeMs <= sinceMs
 }
 
 /** The first answer of a handler is what its sender gets, and what a repeated call gets after the run has ended. */

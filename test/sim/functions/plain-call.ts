@@ -45,6 +45,8 @@ interface Listener {
 /** A turn that has ended a wait, with a message or else with a timeout. */
 export interface Wakeup extends Listener {
   readonly ordinal: number
+  /** The time of the turn that has begun the wait. */
+  readonly sinceMs: number
   readonly message: number | undefined
   /** A handler has taken the signal as it was set. */
   readonly wasQueued: boolean
@@ -78,6 +80,7 @@ export interface Expected {
 interface OpenStep extends Listener {
   readonly kind: 'work' | 'timer' | 'signal' | 'handler'
   readonly scope: Scope
+  readonly sinceMs: number
   readonly isRefused: boolean
   hasLost: boolean
   resolve(value: unknown): void
@@ -165,7 +168,15 @@ export class PlainCall {
     const name = kind === 'handler' ? handlerNameOf(target) : this.#newName(target)
     const { hasLost } = scope
     if (hasLost) this.#ended.push(name)
-    const step = { kind, target, scope, hasLost, since: this.turn.ordinal, isRefused: this.#isCancelled(scope) }
+    const step = {
+      kind,
+      target,
+      scope,
+      hasLost,
+      since: this.turn.ordinal,
+      sinceMs: this.turn.at,
+      isRefused: this.#isCancelled(scope),
+    }
     const promise = new Promise<T>((resolve, reject) => this.#open.set(name, { ...step, resolve, reject }))
     return { name, promise }
   }
@@ -360,7 +371,7 @@ export class PlainCall {
   }
 
   #noteWakeup(step: OpenStep, message: number | undefined, { wasQueued = false } = {}): void {
-    const { target, since, isRefused: isAfterStop } = step
+    const { target, since, sinceMs, isRefused: isAfterStop } = step
     const kinds = this.expected.ending === undefined ? ['signal', 'handler'] : ['signal']
     const listeners = [...this.#open.values()].filter(
       ({ kind, scope, target }) =>
@@ -370,6 +381,7 @@ export class PlainCall {
       ordinal: this.turn.ordinal,
       target,
       since,
+      sinceMs,
       message,
       listeners,
       wasQueued,
