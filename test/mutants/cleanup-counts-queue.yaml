@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/reducers/cleanup-clock.ts
     text: |-
-      if (mayBeQueued) stopCleanupClock(run, at)
+      if (mayBeQueued || awaitsRepairAfterReturn(run)) stopCleanupClock(run, at)
     replacement: |-
-      if (mayBeQueued) startCleanupClock(run, at)
+      if (awaitsRepairAfterReturn(run)) stopCleanupClock(run, at)

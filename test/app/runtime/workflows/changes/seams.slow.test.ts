@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { fn, RejectedError, workflow } from '../../../../../src/app/index.js'
 import { keys } from '../../../../../src/app/model/entity/rows.js'
-import { errorOf, upTo } from '../../entities/fixtures.js'
+import { errorOf, setAppFormat, upTo } from '../../entities/fixtures.js'
 import { Ledger } from '../endings/fixtures.js'
 import { descriptionWhen, hasStep, ownerOf, PRODUCTION, withHost, workerOf } from '../fixtures.js'
 
@@ -12,7 +12,10 @@ const cents = z.number().transform((dollars) => 100 * dollars)
 const Old = z.object({ price: cents })
 const New = Old.extend({ seats: z.number().default(1) })
 
-it('a successor parses its own input, and keeps the signals as its version has parsed them', () => {
+it.each([
+  ['keeps its input as it was first parsed', 10, { price: 500 }],
+  ['parses its input anew before the upgrade', 9, { price: 500, seats: 1 }],
+])('a successor %s, and keeps the signals as its version has parsed them', (_, format, input) => {
   const orderOf = (schema: z.ZodType) =>
     workflow('order', { shards: 1, input: schema, signals: { item: schema, end: z.void() } }, async (ctx, input) => {
       const item = await ctx.waitForSignal('item')
@@ -20,6 +23,7 @@ it('a successor parses its own input, and keeps the signals as its version has p
       await ctx.call(Ledger, 'ann').add(input, item)
     })
   return withHost([orderOf(Old), Ledger], async ({ app, cluster, hosts }) => {
+    await setAppFormat(cluster, format)
     for (const price of [1, 2])
       await app.start(
         'order',
@@ -32,7 +36,7 @@ it('a successor parses its own input, and keeps the signals as its version has p
       await app.getRun('order', 'a').signal('end')
       await cluster.clock.sleep('2s')
     }
-    const prices = [{ price: 500 }, { price: 100 }, { price: 500, seats: 1 }, { price: 200 }]
+    const prices = [{ price: 500 }, { price: 100 }, input, { price: 200 }]
     expect(await app.entity(Ledger, 'ann').query('entries')).toEqual(prices)
   })
 })
