@@ -1,4 +1,4 @@
-/** Each option of a schedule is changed, and compared with "Schedules" in docs/reference/workflows.md. */
+/** Each option of a schedule is changed, and compared with "Running on a schedule" in docs/guides/tasks.md. */
 import { describe, expect, it } from 'vitest'
 import { type App, type ScheduleOptions, schedule, workflow } from '../../../../src/app/index.js'
 import { rollback } from '../../../../src/platform/deploy/operations.js'
