@@ -12,6 +12,8 @@ export interface Context {
   readonly initCluster: (addresses: readonly string[], options: InitOptions) => Promise<InitResult>
   /** Set by a command that does not throw but must exit with a non-zero code, as when a key is not found. */
   exitCode: number
+  /** Set once an app's code has been imported. Its timers and connections must not keep the process alive. */
+  hasAppCode?: boolean
 }
 
 /** Connects to the cluster, runs `action`, and always closes the connection. */

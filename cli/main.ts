@@ -1,4 +1,5 @@
 import '../src/common/process/server-package.js'
+import type { Context } from './context.js'
 import { restoreDefaultActionsInPid1 } from './interrupt.js'
 import { processTerminal, withEscapedControls } from './output/terminal.js'
 import { runCli } from './program.js'
@@ -9,7 +10,7 @@ const SLOW_CONNECT_MS = 3_000
 const client = () => import('../src/client/index.js')
 
 restoreDefaultActionsInPid1()
-process.exitCode = await runCli(process.argv.slice(2), {
+const context: Context = {
   terminal: withEscapedControls(processTerminal()),
   async connect(options, onWaiting) {
     const { connect } = await client()
@@ -18,4 +19,6 @@ process.exitCode = await runCli(process.argv.slice(2), {
   },
   initCluster: async (addresses, options) => (await client()).initCluster(addresses, options),
   exitCode: 0,
-})
+}
+process.exitCode = await runCli(process.argv.slice(2), context)
+if (context.hasAppCode) process.stdout.write('', () => process.exit())

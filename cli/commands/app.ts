@@ -1,19 +1,17 @@
-import { pathToFileURL } from 'node:url'
 import type { Command } from 'commander'
 import type { App } from '../../src/app/index.js'
-import { messageOf } from '../../src/app/model/entity/calls/outcome.js'
 import { keys } from '../../src/app/model/entity/rows.js'
 import { type CheckResult, checkForRepair } from '../../src/app/runtime/diagnostics/check.js'
 import type { DamagedIndex } from '../../src/app/runtime/diagnostics/check-indexes.js'
 import { readApps } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { deployKeys } from '../../src/common/base/app-keys.js'
-import { HoldfastError } from '../../src/common/base/errors.js'
 import { readAppHealth, readPermissionOf } from '../../src/platform/deploy/health.js'
 import { selectApps, withApp } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, commaList } from '../input/arguments.js'
+import { importModules } from '../input/modules.js'
 import { printable } from '../output/printable.js'
 import { problemsText } from '../output/problems.js'
 import { table } from '../output/tables.js'
@@ -100,7 +98,7 @@ differ, which cannot be read until that has finished.`,
     .option('--repair', 'rebuild the indexes that have problems')
     .action(async (app: string, options: ClusterOptions & { modules?: string[]; repair?: true }) => {
       const damaged: DamagedIndex[] = []
-      const modules = await Promise.all((options.modules ?? []).map(importModule))
+      const modules = await importModules(context, '--modules', options.modules ?? [])
       const result: CheckResult & { repairs?: string[] } = await withCluster(context, options, async (db) => {
         await selectApps(db, app)
         const found = await checkForRepair(db, app, { modules }, (index) => damaged.push(index))
@@ -127,13 +125,4 @@ async function repairIndexes(app: App, damaged: readonly DamagedIndex[]): Promis
     repairs.push(`the index ${name} of ${type} ${isCurrent ? 'is being rebuilt' : 'was unused, and has been dropped'}`)
   }
   return repairs
-}
-
-async function importModule(file: string): Promise<object> {
-  try {
-    return await import(pathToFileURL(file).href)
-  } catch (error) {
-    const advice = file.endsWith('.ts') ? "; compile it, or set NODE_OPTIONS='--import tsx'" : ''
-    throw new HoldfastError('INVALID_ARGUMENT', `cannot load ${file} from --modules: ${messageOf(error)}${advice}`)
-  }
 }

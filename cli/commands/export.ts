@@ -1,4 +1,5 @@
 import { type Command, Option } from 'commander'
+import type { EntityDefinition } from '../../src/app/model/entity/definition.js'
 import { TABLE_KEY_TAG } from '../../src/client/data/table-keys.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { appKeys } from '../../src/common/base/app-keys.js'
@@ -8,7 +9,7 @@ import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { kindOf } from '../data/row-kinds.js'
 import { formatRow, type StoredRow } from '../data/rows.js'
-import { type ClusterOptions, includeInternalOption, keyTypeOption } from '../input/arguments.js'
+import { type ClusterOptions, commaList, includeInternalOption, keyTypeOption } from '../input/arguments.js'
 import { LineWriter, type Sink } from '../output/line-writer.js'
 import { OutputFile } from '../output/output-file.js'
 
@@ -17,6 +18,9 @@ const EXPORT_TIMEOUT_MS = 30_000
 interface ExportOptions extends ClusterOptions {
   readonly app?: string
   readonly tables?: readonly string[]
+  readonly types?: readonly string[]
+  readonly events: boolean
+  readonly migrate?: readonly string[]
   readonly includeInternal?: true
   readonly output?: string
   readonly keyType: 'raw' | 'tuple' | 'all'
@@ -28,6 +32,9 @@ export function exportCommand(context: Context): Command {
 With --app, it writes a folder for other tools to read, with the app's states, retained events and
 runs, and the rows of tables, all as of one moment. It needs neither a host nor the app's code.
 docs/guides/export.md describes the files. They cannot be imported.
+
+States are written as they are stored, with a warning if some have an earlier version. --migrate
+imports the app's code, and applies its migrations to what is written. The cluster is not changed.
 
 Without --app, it writes all keys in order, for "holdfast import".
 Each line is {"key":…,"value":…,"codec":…}. Tuples are arrays, bytes are {"$bytes":"base64"}, and large
@@ -42,6 +49,7 @@ Different ranges are read at different times. For a consistent snapshot of the w
 "holdfast backup create".`,
     examples: [
       'holdfast export --app shop -o ~/shop-export',
+      'holdfast export --app shop --types account --no-events --migrate app.ts -o ~/accounts',
       'holdfast export > all.jsonl',
       'holdfast export --key-type tuple -o users.jsonl',
     ],
@@ -52,8 +60,11 @@ Different ranges are read at different times. For a consistent snapshot of the w
     .option(
       '--tables <names>',
       "with --app: only these tables, separated by commas, or '' for none (default: all in the cluster)",
-      (text) => [...new Set(text.split(',').filter((name) => name !== ''))],
+      nameList,
     )
+    .option('--types <names>', 'with --app: only these entity types, workflows and consumers (default: all)', nameList)
+    .option('--no-events', 'with --app: leave out the events of entities')
+    .option('--migrate <file,…>', 'with --app: migrate the states with the entity types that these export', commaList)
     .option(
       '-o, --output <path>',
       'write to this file, or with --app to this new folder, which appears only once it is complete',
@@ -69,17 +80,35 @@ Different ranges are read at different times. For a consistent snapshot of the w
     })
 }
 
+function nameList(text: string): string[] {
+  return [...new Set(text.split(',').filter((name) => name !== ''))]
+}
+
 async function writeApp(context: Context, app: string, options: ExportOptions): Promise<number> {
-  const { output, tables } = options
+  const { output, tables, types, events, migrate } = options
   if (output === undefined)
     throw new HoldfastError('INVALID_ARGUMENT', '--app writes several files; name a new folder with --output')
   // Only this form of the command needs the runtime of apps, which takes time to load.
   const { exportToFolder } = await import('../export/folder.js')
-  return withCluster(context, options, (db) => exportToFolder(db, { app, tables }, output, context.terminal))
+  const definitions = migrate && (await importDefinitions(context, migrate))
+  const selection = { app, tables, types, omitsEvents: !events, definitions }
+  return withCluster(context, options, (db) => exportToFolder(db, selection, output, context.terminal))
+}
+
+async function importDefinitions(
+  context: Context,
+  files: readonly string[],
+): Promise<ReadonlyMap<string, EntityDefinition>> {
+  const { definitionsIn } = await import('../../src/app/model/entity/definition.js')
+  const { importModules } = await import('../input/modules.js')
+  return definitionsIn(await importModules(context, '--migrate', files))
 }
 
 async function writeKeys(context: Context, options: ExportOptions): Promise<number> {
-  if (options.tables !== undefined) throw new HoldfastError('INVALID_ARGUMENT', '--tables needs --app')
+  const { tables, types, events, migrate } = options
+  const appFlags = { '--tables': tables, '--types': types, '--no-events': !events, '--migrate': migrate }
+  for (const [flag, value] of Object.entries(appFlags))
+    if (value) throw new HoldfastError('INVALID_ARGUMENT', `${flag} needs --app`)
   return withCluster(context, options, async (db) => {
     if (options.keyType !== 'raw' && !options.includeInternal && (await hasApps(db))) {
       const advice = 'to read them, pass --app, and to copy them, use `holdfast backup`'

@@ -12,11 +12,18 @@ import type { Terminal } from '../output/terminal.js'
 import { toPlainJson } from './plain-json.js'
 import { findSources, openExport } from './sources.js'
 import type { ExportSelection, ExportSource, Section } from './types.js'
+import { countVersion, type VersionCounts, versionsWarning } from './versions.js'
 
 const PROGRESS_INTERVAL_MS = 5_000
 
-/** The number of lines in each file, by its path within the export. */
-type LineCounts = Record<string, number>
+interface SectionFile {
+  readonly section: Section
+  /** The path within the export. */
+  readonly path: string
+  readonly file: OutputFile
+  readonly writer: LineWriter
+  readonly versions: VersionCounts
+}
 
 /** Writes the export of an app to a new folder, and returns the number of its lines. */
 export function exportToFolder(
@@ -29,24 +36,36 @@ export function exportToFolder(
     const { app } = selection
     const snapshot = await openExport(db, selection)
     const time = new Date(versionMs(snapshot.version as Version)).toISOString()
-    const files: LineCounts = {}
+    const files: Record<string, number> = {}
+    const versions: Record<string, VersionCounts> = {}
+    const warnings: string[] = []
     try {
       const sources = await findSources(db, snapshot, selection)
       terminal.note(`exporting ${app} as of ${time}\n`)
       for (const [index, source] of sources.entries()) {
         const report = (text: string) => terminal.note(`[${index + 1}/${sources.length}] ${text}\n`)
-        Object.assign(files, await writeSource(folder, source, report))
+        for (const written of await writeSource(folder, source, report)) {
+          files[written.path] = written.writer.lines
+          if (Object.keys(written.versions).length > 0) versions[written.path] = written.versions
+          const warning = versionsWarning(source, written)
+          if (warning !== null) warnings.push(warning)
+        }
       }
     } finally {
       await snapshot.close()
     }
-    const manifest = JSON.stringify({ app, cluster: await clusterIdOf(db), time, files }, null, 2)
+    const manifest = JSON.stringify({ app, cluster: await clusterIdOf(db), time, files, versions }, null, 2)
     await OutputFile.writeAtomically(join(folder, 'manifest.json'), (file) => file.write(`${manifest}\n`))
+    for (const warning of warnings) terminal.note(`warning: ${warning}\n`)
     return Object.values(files).reduce((sum, lines) => sum + lines, 0)
   })
 }
 
-async function writeSource(folder: string, source: ExportSource, report: (text: string) => void): Promise<LineCounts> {
+async function writeSource(
+  folder: string,
+  source: ExportSource,
+  report: (text: string) => void,
+): Promise<SectionFile[]> {
   const files = new SourceFiles(folder, source.name)
   let shardsDone = 0
   const reportProgress = () =>
@@ -66,29 +85,29 @@ async function writeSource(folder: string, source: ExportSource, report: (text: 
     clearInterval(timer)
   }
   report(files.describe())
-  return files.lineCounts
+  return files.all
 }
 
 /** The files of one source, which are written side by side. */
 class SourceFiles {
   readonly #folder: string
   readonly #name: string
-  readonly #files = new Map<Section, { path: string; file: OutputFile; writer: LineWriter }>()
+  readonly #files = new Map<Section, SectionFile>()
 
   constructor(folder: string, name: string) {
     this.#folder = folder
     this.#name = name
   }
 
-  get lineCounts(): LineCounts {
-    return Object.fromEntries(Array.from(this.#files.values(), ({ path, writer }) => [path, writer.lines]))
+  get all(): SectionFile[] {
+    return [...this.#files.values()]
   }
 
   describe(): string {
     return Array.from(this.#files.values(), ({ path, writer }) => `${writer.lines} in ${path}`).join(', ')
   }
 
-  async open(section: Section): Promise<LineWriter> {
+  async open(section: Section): Promise<SectionFile> {
     const path = `${section}/${this.#name}.jsonl`
     const target = join(this.#folder, path)
     if (existsSync(target)) {
@@ -97,13 +116,14 @@ class SourceFiles {
     }
     await makeDurableDirectory(dirname(target), { mode: 0o777 })
     const file = await OutputFile.open(target)
-    const writer = new LineWriter(file)
-    this.#files.set(section, { path, file, writer })
-    return writer
+    const opened = { section, path, file, writer: new LineWriter(file), versions: {} }
+    this.#files.set(section, opened)
+    return opened
   }
 
   async write(section: Section, record: unknown): Promise<void> {
-    const writer = this.#files.get(section)?.writer ?? (await this.open(section))
+    const { writer, versions } = this.#files.get(section) ?? (await this.open(section))
+    countVersion(versions, section, record)
     await writer.write(toPlainJson(record))
   }
 

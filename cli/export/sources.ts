@@ -30,11 +30,11 @@ import { formatArgument, notFound } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { selectApps } from '../admin/apps.js'
 import { entityLines } from './entities.js'
+import { migratingDefinition } from './migrations.js'
 import { RunExporter } from './runs.js'
-import type { ExportLine, ExportSelection, ExportSource, Section } from './types.js'
+import type { ExportLine, ExportSelection, ExportSource } from './types.js'
 
-interface CategoryExport {
-  readonly sections: readonly Section[]
+interface TypeExport extends Pick<ExportSource, 'sections' | 'latestVersion'> {
   readonly read: (shard: ShardKey) => AsyncIterable<ExportLine>
 }
 
@@ -54,12 +54,13 @@ export async function openExport(db: Holdfast, { app, tables }: ExportSelection)
 export async function findSources(
   db: Holdfast,
   snapshot: Snapshot,
-  { app, tables }: ExportSelection,
+  selection: ExportSelection,
 ): Promise<ExportSource[]> {
+  const { app, tables } = selection
   if ((await snapshot.get<IncarnationRow>(keys.incarnation(app)))?.isDeleting)
     throw new HoldfastError('FAILED_PRECONDITION', `the app ${app} is partly deleted; export it from a restored backup`)
   expectKnownFormatRow(app, await snapshot.get(keys.format(app)))
-  const sources = await appSources(db, snapshot, app)
+  const sources = await appSources(db, snapshot, selection)
   for (const name of tables ?? (await tableNames(snapshot))) {
     if ((await snapshot.getEntry([TABLE_KEY_TAG, name, 'schema'])) === undefined)
       throw notFound('the table', name, 'one that its migrate() has created; choose tables with --tables')
@@ -70,16 +71,26 @@ export async function findSources(
   return sources
 }
 
-async function appSources(db: Holdfast, snapshot: Snapshot, app: string): Promise<ExportSource[]> {
+async function appSources(db: Holdfast, snapshot: Snapshot, selection: ExportSelection): Promise<ExportSource[]> {
+  const { app, types, omitsEvents = false, definitions } = selection
   const values = new ValueStorage(db, app, (prefix, key) => readInSnapshot(snapshot, new BucketLayout(prefix), key))
   const runs = new RunExporter(snapshot, values)
-  const categories: Record<EntityCategory, CategoryExport | null> = {
-    entity: { sections: ['states', 'events'], read: (shard) => entityLines(snapshot, shard) },
-    workflow: { sections: ['runs', 'steps'], read: (shard) => runs.lines(shard) },
-    consumer: { sections: ['consumers'], read: (shard) => consumerLines(snapshot, shard) },
+  const entityExport = (name: string, row: EntityTypeRow): TypeExport => {
+    const definition = definitions && migratingDefinition(name, row, definitions.get(name))
+    return {
+      sections: omitsEvents ? ['states'] : ['states', 'events'],
+      latestVersion: definition?.schemaVersion ?? row.schemaVersion,
+      read: (shard) => entityLines(snapshot, shard, { omitsEvents, definition }),
+    }
+  }
+  const categories: Record<EntityCategory, ((name: string, row: EntityTypeRow) => TypeExport) | null> = {
+    entity: entityExport,
+    workflow: () => ({ sections: ['runs', 'steps'], read: (shard) => runs.lines(shard) }),
+    consumer: () => ({ sections: ['consumers'], read: (shard) => consumerLines(snapshot, shard) }),
     scheduler: null,
     limiter: null,
   }
+  const names: string[] = []
   const sources: ExportSource[] = []
   for await (const entry of snapshot.scan({ prefix: keys.entityTypes(app) })) {
     const value = checkedValue<EntityTypeRow>(entry, isEntityTypeRow)
@@ -91,11 +102,15 @@ async function appSources(db: Holdfast, snapshot: Snapshot, app: string): Promis
         `${problem}; export with the version of Holdfast that the app uses`,
       )
     }
-    const category = categories[value.category]
-    if (category === null) continue
-    const shards = shardsOf({ app, type: name, shards: value.shards })
-    sources.push({ name, sections: category.sections, shards: shards.map(category.read) })
+    const exportOf = categories[value.category]
+    if (exportOf === null) continue
+    names.push(name)
+    if (types !== undefined && !types.includes(name)) continue
+    const { read, ...source } = exportOf(name, value)
+    sources.push({ name, ...source, shards: shardsOf({ app, type: name, shards: value.shards }).map(read) })
   }
+  const unknown = types?.find((name) => !names.includes(name))
+  if (unknown !== undefined) throw notFound('the type', unknown, names.join(', ') || 'one that a host has run')
   return sources
 }
 

@@ -68,7 +68,7 @@ beforeAll(async () => {
   await db.auth.putRole('analyst', ['inspect:shop/*', 'read:["$table","orders",*]'])
   await db.auth.putUser('analyst', { roles: ['analyst'], password: PASSWORD })
   await new CliHarness().run(['cert', 'create', cluster.certs!, '--apps', '*', '--host', 'shop=127.0.0.1'])
-  await db.auth.putRole('shop', ['host:shop', 'host:damaged', 'read:["$table",*]', 'write:["$table",*]'])
+  await db.auth.putRole('shop', ['host:shop', 'host:damaged', 'host:bank', 'read:["$table",*]', 'write:["$table",*]'])
   await db.auth.putUser('shop', { roles: ['shop'] })
   hostDb = await cluster.connect({ certs: certsOf('host-shop'), timeout: '1m' })
   await runShop()
@@ -136,6 +136,79 @@ describe('the export of the shop', () => {
   })
 })
 
+describe('the export of a type whose states have two versions', () => {
+  const code = (version: number, migrations = '{ 1: ({ cents }) => ({ euros: cents / 100 }) }') => `
+    import { entity } from '${new URL('../../../src/app/index.js', import.meta.url).href}'
+    const field = '${version === 1 ? 'cents' : 'euros'}'
+    const events = { paid(state, amount) { state[field] += amount } }
+    const commands = { pay: (ctx, amount) => ctx.emit('paid', amount) }
+    const versions = { version: ${version}, migrations: ${migrations} }
+    const initialState = () => ({ [field]: 0 })
+    export const Wallet = entity('wallet', { ...versions, initialState, events, shards: 1 }, { commands })
+    export const Purse = entity('purse', { ...versions, initialState, events, shards: 1 }, { commands })`
+  const [first, second] = [home.write('v1.mjs', code(1, '{}')), home.write('v2.mjs', code(2))]
+
+  async function pay(file: string, payments: [type: string, id: string, amount: number][]): Promise<void> {
+    await using app = await createApp(hostDb, { name: 'bank', modules: [await import(file)], timeout: '1m' })
+    for (const [type, id, amount] of payments) await app.entity(type, id).pay!(amount)
+  }
+
+  async function exportBank(flags: string) {
+    const path = join(emptyFolder(), 'out')
+    return { path, ...(await holdfast(`export --app bank --tables= ${flags} -o ${path}`)) }
+  }
+
+  beforeAll(async () => {
+    await pay(first, [
+      ['wallet', 'idle', 500],
+      ['wallet', 'active', 500],
+      ['purse', 'idle', 100],
+    ])
+    await pay(second, [['wallet', 'active', 1]])
+  })
+
+  it('warns of each file that has states of an earlier version', async () => {
+    const { path, err } = await exportBank('--no-events')
+    expect(err).toMatch(/^warning: states\/wallet.jsonl holds 1 of version 1, 1 of version 2; .*--migrate/m)
+    expect(err).toMatch(/^warning: states\/purse.jsonl holds 1 of version 1; to write them as version 2/m)
+    expect(manifestOf(path).versions['states/wallet.jsonl']).toEqual({ 1: 1, 2: 1 })
+  })
+
+  it('has only the selected files, with all states in the current shape', async () => {
+    const { path, err } = await exportBank(`--types wallet --no-events --migrate ${second}`)
+    expect(manifestOf(path).files).toEqual({ 'states/wallet.jsonl': 2 })
+    expect(await queryFolder(path, "select id, version, state from 'states/wallet.jsonl' order by id")).toEqual([
+      { id: 'active', version: 2n, state: { euros: 6n } },
+      { id: 'idle', version: 2n, state: { euros: 5n } },
+    ])
+    expect(err).not.toContain('warning')
+  })
+
+  it('ends although the code has started a timer', async () => {
+    const file = home.write('timer.mjs', `${code(2)}\nsetInterval(() => {}, 1000)`)
+    const argv = ['export', '--app', 'bank', '--migrate', file, '-o', `${emptyFolder()}/out`]
+    const running = new CliProcess([...argv, '-e', cluster.endpoints.join()], { env: asRoot() })
+    onTestFinished(async () => void (await running.stop('SIGKILL')))
+    expect(await running.ended, running.err).toMatchObject({ code: 0 })
+  })
+
+  it.each([
+    ['is older than a state', code(1, '{}'), /cannot load wallet\/active: its stored version is 2/],
+    ['has lost a migration', code(2, '{}'), /cannot load \w+\/idle: the app has had migrations\[1]/],
+    [
+      'has a migration that throws',
+      code(2, '{ 1() { throw new Error("oops") } }'),
+      /cannot load \w+\/idle: Error: oops/,
+    ],
+    ['has a migration that loses a value', code(2, '{ 1: (old) => ({ euros: old.cent / 100 }) }'), /\/idle: .*euros/],
+    ['lacks a type', code(2).replace('export const Purse', 'const Purse'), /exports the entity type purse/],
+  ])('is refused if the code %s', async (title, text, message) => {
+    const { exit, err } = await exportBank(`--migrate ${home.write(`${title.replaceAll(' ', '-')}.mjs`, text)}`)
+    expect(err).toMatch(message)
+    expect(exit).not.toBe(0)
+  })
+})
+
 describe("a user with the guide's permissions", () => {
   it.each([
     ['orders', ['tables/orders.jsonl']],
@@ -170,7 +243,12 @@ describe('an export that cannot be completed', () => {
     ['--app shob', /the app is .shob/],
     ['--app shop --tables order', /the table is .order/],
     ['--app shop --key-type raw', /cannot be used with/],
-    ['--tables orders', /needs --app/],
+    ['--tables orders', /--tables needs --app/],
+    ['--types account', /--types needs --app/],
+    ['--no-events', /--no-events needs --app/],
+    ['--migrate app.ts', /--migrate needs --app/],
+    ['--app shop --types acount', /the type is .acount.*account/],
+    ['--app shop --migrate missing.js', /cannot load missing.js from --migrate/],
     ['--app hostile', /the stored name/],
     ['--app deleted', /partly deleted/],
     ['--app damaged', /note\/a has a gap/],

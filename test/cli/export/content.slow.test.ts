@@ -1,10 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { toPlainJson } from '../../../cli/export/plain-json.js'
 import { findSources, openExport } from '../../../cli/export/sources.js'
+import type { ExportSelection } from '../../../cli/export/types.js'
 import { Customer } from '../../../docs/snippets/postgres/customer.js'
 import { consumer, entity, fn, graph, task, workflow } from '../../../src/app/index.js'
+import { definitionsIn } from '../../../src/app/model/entity/definition.js'
 import type { Checkpoint } from '../../../src/app/model/entity/live/types.js'
-import { checkpointRow, keys, liveOriginRow } from '../../../src/app/model/entity/rows.js'
+import { checkpointRow, keys, liveOriginRow, shardNumber } from '../../../src/app/model/entity/rows.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { countAtVersion } from '../../../src/client/scans/at-version.js'
 import { storedSpan } from '../../../src/client/scans/spans.js'
@@ -17,11 +19,11 @@ const LARGE = 'Grüße '.repeat(40_000)
 const echo = fn('echo', { shards: 1 }, (_, text: string) => text)
 
 /** Returns the lines of each file. `meanwhile` runs once the export has begun. */
-async function exportOf(db: Holdfast, meanwhile = async () => {}) {
+async function exportOf(db: Holdfast, meanwhile = async () => {}, selection: Partial<ExportSelection> = {}) {
   const files: Record<string, Record<string, unknown>[]> = {}
   const snapshot = await openExport(db, { app: APP })
   await meanwhile()
-  for (const { name, shards } of await findSources(db, snapshot, { app: APP })) {
+  for (const { name, shards } of await findSources(db, snapshot, { app: APP, ...selection })) {
     for (const shard of shards) {
       for await (const [section, record] of shard) {
         const path = `${section}/${name}`
@@ -112,6 +114,28 @@ describe('exported entities', () => {
       await db.put(checkpointRow(key, null).key, { schemaVersion: 1, state: { x: 3 } } satisfies Checkpoint)
       await db.put(liveOriginRow(key, null).key, { durableState: {}, initialState: { x: 0 } })
       expect((await exportOf(db))['live/customer']).toEqual([{ id: 'ann', version: 1, state: { x: 3 } }])
+    }))
+
+  it('have their live states migrated with the durable ones, or left out if a migration discards them', () =>
+    withHost([Customer], async (app, { db }) => {
+      const migrate = ({ x }: { x: number }, { euros }: { euros: number }) => (x === 0 ? null : { y: x + euros })
+      const InEuros = entity(
+        'customer',
+        {
+          version: 2,
+          migrations: { 1: ({ cents }: { cents: number }) => ({ euros: cents / 100 }) },
+          initialState: () => ({ euros: 0 }),
+          events: {},
+        },
+        { commands: {}, live: { initialState: () => ({ y: 0 }), migrations: { 1: migrate }, tick() {}, views: {} } },
+      )
+      for (const [id, x] of Object.entries({ ann: 3, bob: 0 })) {
+        await app.entity(Customer, id).pay(500)
+        const key = { shard: { app: APP, type: 'customer', number: shardNumber(id, 4) }, id }
+        await db.put(checkpointRow(key, null).key, { schemaVersion: 1, state: { x } } satisfies Checkpoint)
+      }
+      const files = await exportOf(db, undefined, { definitions: definitionsIn([InEuros]) })
+      expect(files['live/customer']).toEqual([{ id: 'ann', version: 2, state: { y: 8 } }])
     }))
 })
 

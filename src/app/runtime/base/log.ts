@@ -7,6 +7,7 @@
  * Commits and snapshots are never rewritten, only deleted (trimmed), so reading them does not require owning the shard.
  */
 
+import type { Snapshot as StoreSnapshot } from '../../../client/transactions/types.js'
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
@@ -47,7 +48,7 @@ const SHORT_LOG = { rows: 64, bytes: 256 * 1024 }
  * suspension row, if there is one, and then the newest commit.
  */
 export async function* rowsNewestFirst(
-  db: Holdfast,
+  db: Pick<StoreSnapshot, 'scan'>,
   entity: EntityKey,
   { upTo, firstPageRows = FIRST_PAGE_ROWS }: { upTo?: number | undefined; firstPageRows?: number } = {},
 ): AsyncGenerator<LogRow> {
