@@ -1,7 +1,7 @@
 # docs/guides/kubernetes.md shows these values in use. The requests for CPU, memory and disk are starting points.
 
 image:
-  # Required, as in registry.example.org/holdfast.
+  # Required, as in registry.example.org/holdfast. All pods use this image, and a tag may end in @sha256:….
   repository: ""
   pullPolicy: IfNotPresent
   # The names of Secrets with the registry's credentials.
@@ -11,11 +11,14 @@ image:
 # the nodes would get new, empty volumes.
 fullnameOverride: ""
 
-# Leaves out the pods' user, group and fsGroup 10001. Only for a platform that assigns a user and an fsGroup itself, as OpenShift does.
+# Leaves out the pods' user, group and fsGroup 10001. Only for a platform that assigns a user and an fsGroup itself, as OpenShift does:
+# elsewhere the pods could not read their Secrets. Set it before you install, because a node must own its data directory.
 omitUserId: false
 
 serviceAccount:
-  # Gives the pods a service account with the release's name, instead of the namespace's default one. Apps can use what you grant to it.
+  # Gives the pods a service account with the release's name, instead of the namespace's default one, as a cloud identity may need.
+  # Every deployed app can use what you grant to it, so grant the bucket of the backups to `backup.serviceAccountName` instead.
+  # No pod mounts the account's token.
   create: false
   annotations: {}
 
@@ -24,7 +27,7 @@ clusterDomain: cluster.local
 
 tls:
   # A cert-manager issuer that signs for this cluster only, as in { name: holdfast, kind: Issuer }.
-  # Without one, create the Secrets with `holdfast cert kubernetes`.
+  # Without one, create the Secrets with `holdfast cert kubernetes`. See README.md.
   issuerRef: {}
 
 # The jobs of a restore run like the nodes, except for `env`.
@@ -63,7 +66,9 @@ runners:
     requests: { cpu: "2", memory: 4Gi }
     limits: { memory: 4Gi }
   autoscaling:
-    # Above 0, runners scale between `replicas` and this. That needs a custom metrics API, such as prometheus-adapter.
+    # Above 0, runners scale between `replicas` and this. That needs a custom metrics API, such as prometheus-adapter, which publishes
+    # holdfast_runner_memory_wanted_bytes. Turn it on at a quiet time: Kubernetes stops all runners except one, until the autoscaler
+    # starts them again.
     maxReplicas: 0
     # The memory that apps should want of each runner. Half of the limit leaves room for new hosts during a deploy.
     targetMemory: 2Gi
