@@ -36,6 +36,11 @@ export async function latestVersionOf(db: Holdfast, span: SpanOptions): Promise<
   return core.seen
 }
 
+/** Returns the highest version that the client knows. After a read, it is what `latestVersionOf` that span would return. */
+export function seenVersionOf(db: Holdfast): Version {
+  return HoldfastClient.coreOf(db)!.seen
+}
+
 /** Yields the rows of a span of stored keys as of a version, in pages. It visits only the ranges that it needs. */
 export function scanAtVersion(
   db: Holdfast,

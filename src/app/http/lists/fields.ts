@@ -25,7 +25,8 @@ export function expectFields(list: ListDefinition): void {
 export function whyNotServed(app: App, list: ListDefinition): string | null {
   const { format, indexes } = registryOf(app)
   const catalog = indexes.get(list.definition.type)
-  if (list.fields !== undefined || catalog === undefined || format < FORMAT_OF_0_9) return null
+  if (list.fields !== undefined || list.collection !== undefined || catalog === undefined || format < FORMAT_OF_0_9)
+    return null
   const first = withFirstFields(catalog).firstFields?.find(({ name }) => name === list.index.name)
   return first === undefined ? null : describeAddedField(list, first.fields)
 }

@@ -81,6 +81,7 @@ function serveScheduled(activation: Activation, request: CallsRequest | QueryReq
   activation.fireQueuedTimers()
   if (activation.isLoading) return serveRequest(activation, request, respond)
   if (request.op === 'calls') return serveCalls(activation, request, respond)
+  if (activation.rows?.maybeWait(null, () => serveRequest(activation, request, respond))) return
   if (activation.machine === null) return activation.respondWithLoadFailure(respond)
   serveQuery(activation, activation.machine, request, respond)
 }

@@ -43,6 +43,8 @@ export interface HostServices {
     pollBytes: number
     /** The size of query results that have not been sent yet. */
     viewBytes: number
+    /** The part of `bytes` that is rows of collections, which handlers are about to get. */
+    rowBytes: number
     /** The number of store reads in flight. */
     reads: number
     /** The size of the Bloom filters that tell which entity ids exist (`StoredIds`). */
@@ -106,6 +108,8 @@ export interface ShardServices {
   newFeedName(): string
   /** Adds an unsent query result to `load.viewBytes`. Pass the negated size once it has been sent. */
   trackViewBytes(bytes: number): void
+  /** Adds loaded rows to `load.bytes` and `load.rowBytes`. Pass the negated size once they are released. */
+  trackRowBytes(bytes: number): void
   /** The estimated cluster time, in milliseconds since the Unix epoch. */
   nowMs(): number
 }

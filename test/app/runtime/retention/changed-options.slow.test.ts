@@ -70,7 +70,9 @@ async function visit({ host, cluster, type, logOf }: Probe): Promise<unknown> {
   return logOf('quiet')
 }
 
-const ROWS: Record<Exclude<Option, 'retention' | 'expireAfter' | 'indexes' | 'shards' | 'migrations'>, Row> = {
+type TestedElsewhere = 'retention' | 'expireAfter' | 'indexes' | 'shards' | 'migrations' | 'collections' | 'reads'
+
+const ROWS: Record<Exclude<Option, TestedElsewhere>, Row> = {
   initialState: {
     model: { initialState: () => ({ log: ['first'] }) },
     probe: logs,

@@ -5,8 +5,11 @@
  * A watcher sees the list's first page, and all further rows up to a key, which is called `through`. That is null for a
  * watcher who has not asked for more.
  */
+
 import type { Key } from '../../../../common/base/ids.js'
 import type { BoundedSpan } from '../../../../common/base/index-keys.js'
+import { visibleFields } from '../../../model/entity/collections/as-index.js'
+import type { IndexSpec } from '../../../model/entity/indexes/definition.js'
 import type { AppLimits } from '../../../model/entity/limits.js'
 import { decode } from '../../../model/entity/values/values.js'
 
@@ -17,6 +20,8 @@ export interface ListShape {
   /** The number of rows of a page. */
   readonly limit: number
   readonly limits: AppLimits
+  /** Says which fields of a collection's rows the list has. */
+  readonly index?: IndexSpec
 }
 
 /** A stored entry of the index, or its deletion. */
@@ -107,7 +112,7 @@ export class LoadedRows {
   withChanges(changes: readonly KeyChange[]): LoadedRows {
     const values = new Map(changes.filter(({ key }) => this.#isLoaded(key)).map(({ key, value }) => [key, value]))
     const entries = this.#entries.filter(({ key }) => !values.has(key))
-    for (const [key, value] of values) if (value !== null) entries.push(entryOf({ key, value }))
+    for (const [key, value] of values) if (value !== null) entries.push(entryOf({ key, value }, this.#shape))
     entries.sort((a, b) => (this.#isAfter(a.key, b.key) ? 1 : -1))
     const hasLostNext = changes.some((change) => this.#deletesNext(change))
     return new LoadedRows(this.#shape, entries, hasLostNext ? { kind: 'unread' } : this.#rest)
@@ -115,7 +120,7 @@ export class LoadedRows {
 
   /** Appends the first rows of `unreadSpan`. */
   withRows(rows: readonly { readonly key: Key; readonly value: Uint8Array }[]): LoadedRows {
-    return new LoadedRows(this.#shape, [...this.#entries, ...rows.map(entryOf)])
+    return new LoadedRows(this.#shape, [...this.#entries, ...rows.map((row) => entryOf(row, this.#shape))])
   }
 
   /** Records that `unreadSpan` is empty. */
@@ -196,6 +201,6 @@ export class LoadedRows {
   }
 }
 
-function entryOf({ key, value }: { readonly key: Key; readonly value: Uint8Array }): Entry {
-  return { key, row: decode(value), bytes: value.length }
+function entryOf({ key, value }: { readonly key: Key; readonly value: Uint8Array }, { index }: ListShape): Entry {
+  return { key, row: index ? visibleFields(index, decode(value)) : decode(value), bytes: value.length }
 }

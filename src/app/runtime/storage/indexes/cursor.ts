@@ -3,12 +3,14 @@
  * contains the index's id. Rebuilding an index gives it a new id, which would invalidate all cursors. So in a cursor,
  * the id is replaced by a hash of the index's name and sort fields (`on`), which a rebuild does not change.
  */
+
 import { encodeScanCursor, spanAfterCursor } from '../../../../client/scans/cursor.js'
 import type { Key } from '../../../../common/base/ids.js'
 import type { AnyQuery, BoundedSpan } from '../../../../common/base/index-keys.js'
+import { rowSpan } from '../../../model/entity/collections/as-index.js'
 import type { RegisteredIndex } from '../../../model/entity/indexes/catalog.js'
 import { entrySpan } from '../../../model/entity/indexes/rows.js'
-import { hash, type ShardKey } from '../../../model/entity/rows.js'
+import { type EntityKey, hash, type ShardKey } from '../../../model/entity/rows.js'
 
 /** A watcher sends this to say that it has loaded a list to its end, because the last page has no cursor. */
 export const END_CURSOR = 'end'
@@ -17,9 +19,13 @@ export class IndexCursors {
   readonly #storedPrefix: string
   readonly #cursorPrefix: string
 
-  constructor(type: Pick<ShardKey, 'app' | 'type'>, { id, name, on }: Pick<RegisteredIndex, 'id' | 'name' | 'on'>) {
+  constructor(
+    type: Pick<ShardKey, 'app' | 'type'> & { readonly owner?: EntityKey },
+    { id, name, on }: Pick<RegisteredIndex, 'id' | 'name' | 'on'>,
+  ) {
     // Keys are encoded as strings. Without its last byte, the start of the index's span is a prefix of all its entries.
-    const prefixOf = (indexId: number) => entrySpan(type, indexId, []).start.slice(0, -1)
+    const prefixOf = (indexId: number) =>
+      (type.owner ? rowSpan(type.owner, name, indexId, []) : entrySpan(type, indexId, [])).start.slice(0, -1)
     this.#storedPrefix = prefixOf(id)
     this.#cursorPrefix = prefixOf(hash(JSON.stringify([name, on])))
   }
