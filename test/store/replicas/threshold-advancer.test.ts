@@ -129,6 +129,14 @@ describe('the GC threshold', () => {
     expect(new Set(fixture.reportedReads)).toEqual(new Set([at(100)]))
   })
 
+  it('is not held back by a former leader that only did not know its readers', () => {
+    const fixture = new Fixture()
+    fixture.retention.readers.markUnknown()
+    fixture.replica.isLeader = false
+    fixture.until(2)
+    expect(fixture.reportedReads).toEqual([])
+  })
+
   it('does not rise until a new leader knows of readers on other replicas', () => {
     const fixture = new Fixture()
     fixture.minute = 100

@@ -1,4 +1,4 @@
-import type { Version } from '../../../../common/base/ids.js'
+import { NO_VERSION, type Version } from '../../../../common/base/ids.js'
 import type { LimitName, Limits } from '../../../../common/base/limits.js'
 import { capAtOldest } from '../../../kv/transactions/table.js'
 import type { Command } from '../../../kv/types.js'
@@ -61,6 +61,9 @@ export class ThresholdAdvancer {
    */
   #reportReaders(replica: Replica): void {
     const { oldRead } = replica.retention
+    // A former leader may still have its readers marked as unknown. Its successor has set that mark for itself, and each
+    // report would make it announce every commit to this replica.
+    if (oldRead === NO_VERSION) return
     if (oldRead === null || oldRead < replica.machine.bookkeeping.gcThreshold) return
     this.#deps.reportReadToLeader(replica, oldRead)
   }
