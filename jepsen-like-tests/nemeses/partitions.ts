@@ -1,9 +1,15 @@
+import type { NodeProcess } from '../cluster/processes.js'
 import { type BlockedLink, type Network, type NetworkHost, noFaults } from '../network/types.js'
 import { pick, shuffled } from '../runner/random.js'
-import { chooseNodes, findBusiestLeader, formatNodes } from './targets.js'
+import { chooseNodes, findBusiestLeader, formatNodes, processesOf } from './targets.js'
 import type { ActiveFault, Nemesis, NemesisContext } from './types.js'
 
 const FLAP_MS = { on: 400, off: 300 }
+/**
+ * `settle` lets term checks be late or answered. `pause` is long enough for elections, and too short for the other nodes
+ * to close their connections.
+ */
+const DEPOSE_MS = { settle: 80, pause: 1_300 }
 
 /** The blocked links of a partition (a "grudge" in Jepsen). */
 interface Partition {
@@ -201,6 +207,51 @@ const flapping: Nemesis = {
   },
 }
 
+/**
+ * A leader that was merely paused finds its successor's messages when it resumes, and steps down before it reads a
+ * request. This one hears only from a follower, so nothing but that follower's answer to a term check keeps it from
+ * serving stale reads.
+ */
+const deposed: Nemesis = {
+  name: 'partition-deposed',
+  about: 'the busiest leader hears only one other node, and is paused until its ranges have new leaders',
+  family: 'network',
+  whyUnsupported: async ({ whyNoPartitions }) => whyNoPartitions,
+  inject: async (context) => {
+    const number = await findBusiestLeader(context)
+    if (number === null) return null
+    const [node] = processesOf(context, [number]) as [NodeProcess]
+    const [heard, ...unheard] = shuffled(context.random, except(nodeNumbers(context), [number]))
+    const refusedBefore = await refusedReadsOf(node)
+    if (refusedBefore === null) return null
+    await imposeBlocks(
+      context.network,
+      unheard.map((from) => ({ from, to: number })),
+    )
+    await pauseFor(DEPOSE_MS.settle)
+    if (node.isUp) node.signal('SIGSTOP')
+    await pauseFor(DEPOSE_MS.pause)
+    if (node.isUp) node.signal('SIGCONT')
+    await pauseFor(DEPOSE_MS.settle)
+    const refused = Math.max(0, ((await refusedReadsOf(node)) ?? 0) - refusedBefore)
+    return {
+      description: `partition: leader ${number} was paused, and hears only node ${heard}, which refused ${refused} reads`,
+      heal: () => context.network.setFaults(noFaults),
+    }
+  },
+}
+
+/** How many of the node's reads were refused by term checks. Null if another fault keeps the node from answering. */
+async function refusedReadsOf({ httpAddress }: NodeProcess): Promise<number | null> {
+  try {
+    const response = await fetch(`http://${httpAddress}/metrics`, { signal: AbortSignal.timeout(500) })
+    const sample = /^holdfast_term_check_reads_total\{outcome="refused"\} (\d+)/m.exec(await response.text())
+    return Number(sample?.[1] ?? 0)
+  } catch {
+    return null
+  }
+}
+
 function pauseFor(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
@@ -217,4 +268,5 @@ export const partitionNemeses: readonly Nemesis[] = [
   peers,
   clients,
   flapping,
+  deposed,
 ]

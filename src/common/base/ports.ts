@@ -40,7 +40,8 @@ export type HistogramName =
 
 /**
  * Counters of a node. Labels: `requests_total` kind and code; `snapshots_total` direction (in, out) and outcome (done,
- * rejected, failed); `snapshot_bytes_total` direction; `transaction_conflicts_total` reason (validation, aborted).
+ * rejected, failed); `snapshot_bytes_total` direction; `transaction_conflicts_total` reason (validation, aborted);
+ * `term_check_reads_total` outcome (confirmed, refused, unanswered).
  */
 export type CounterName =
   | 'requests_total'
@@ -48,6 +49,7 @@ export type CounterName =
   | 'transaction_conflicts_total'
   | 'lock_waits_total'
   | 'range_merges_total'
+  | 'term_check_reads_total'
   | 'snapshots_total'
   | 'snapshot_bytes_total'
   | 'overload_seconds_total'
@@ -69,7 +71,7 @@ export const RARE_PATHS = [
   'short entry', // A Raft entry holds only one command.
   'proposals full', // The proposal queue is full.
   'reads full', // The read queue is full.
-  'late round', // A ReadIndex round is sent one loop iteration late.
+  'late round', // A ReadIndex round or a term check is sent one loop iteration late.
   'short page', // A scan page holds only one row.
   'early sync', // The state database is synced before it is due.
   'log cut early', // A Raft log is truncated to its applied index, so lagging replicas need a snapshot.
@@ -78,6 +80,7 @@ export const RARE_PATHS = [
   'late checkpoint', // The first checkpoint of a range created by a split is delayed.
   'whole snapshot', // A full snapshot is sent where an incremental one would do.
   'merge without a node', // A merge starts although a node of its ranges is down.
+  'term check refused', // A voter refuses to confirm its term, so reads fall back to a round of heartbeats.
 ] as const
 
 export type RarePath = (typeof RARE_PATHS)[number]

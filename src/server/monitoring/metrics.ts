@@ -33,6 +33,10 @@ const counters: Readonly<Record<CounterName, { readonly help: string; readonly l
   },
   lock_waits_total: { help: 'Requests that had to wait for a transaction', labels: [] },
   range_merges_total: { help: 'Empty ranges that were absorbed by a range that this node leads', labels: [] },
+  term_check_reads_total: {
+    help: 'Reads that another node was asked to confirm, by outcome (confirmed, refused, unanswered)',
+    labels: ['outcome'],
+  },
   snapshots_total: {
     help: 'Raft snapshots, by direction (in, out) and outcome (done, rejected, failed)',
     labels: ['direction', 'outcome'],

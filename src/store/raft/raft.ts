@@ -305,6 +305,24 @@ export class Raft {
   }
 
   /**
+   * Whether this is a leader that forms a quorum with any one other voter, and whose commit index covers all earlier
+   * terms. A read then needs only that voter's word that it is still in this term.
+   */
+  get mayReadWithOneVoter(): boolean {
+    const core = this.#core
+    const { voters, outgoing } = core.configuration
+    return voters.length === 3 && outgoing.length === 0 && core.isVoter && canChangeConfiguration(core)
+  }
+
+  /** Whether the other replica is a voter that has acknowledged an entry of this leader, and has not lost it. */
+  isFollowingVoter(replica: ReplicaId): boolean {
+    const { state, configuration } = this.#core
+    if (state.role !== 'leader' || !configuration.voters.includes(replica)) return false
+    const progress = state.peers.get(replica)
+    return progress !== undefined && !progress.hasLostEntries && progress.match >= state.noopIndex
+  }
+
+  /**
    * Transfers leadership to a voter once it has caught up (thesis 3.10). Returns false if this replica is not the
    * leader, or if `to` cannot take over.
    */

@@ -510,6 +510,12 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
       }),
     ),
   }),
+  record({
+    type: fc.constant('termCheck' as const),
+    id: count,
+    replicas: fc.array(record({ range: about.range, replica: branded<never>(id), term: branded<never>(count) })),
+  }),
+  record({ type: fc.constant('termCheckReply' as const), id: count, asker: count, refused: fc.array(about.range) }),
   record({ type: fc.constant('statsRequest' as const), poll: count, lastReceived: count }),
   record({
     type: fc.constant('statsResponse' as const),

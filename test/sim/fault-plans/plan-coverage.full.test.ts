@@ -22,6 +22,7 @@ const highChances: RareChances = {
   'leadership transferred': 0.003,
   'late checkpoint': 0.7,
   'whole snapshot': 0.9,
+  'term check refused': 0.3,
 }
 
 function run(rare: RareChances) {

@@ -354,8 +354,32 @@ export type MoveMessage = AllocatorMessage | InviteMessage | InviteAcceptedMessa
 
 type SnapshotMessage = SnapshotOfferMessage | SnapshotPullMessage | SnapshotChunkMessage | SnapshotRejectedMessage
 
+export interface ReplicaTerm {
+  readonly range: RangeId
+  readonly replica: ReplicaId
+  readonly term: Term
+}
+
+/** Asks whether the receiver's replicas are still in the terms in which the sender leads. See `TermChecks`. */
+export interface TermCheckMessage {
+  readonly type: 'termCheck'
+  readonly id: number
+  readonly replicas: readonly ReplicaTerm[]
+}
+
+export interface TermCheckReplyMessage {
+  readonly type: 'termCheckReply'
+  readonly id: number
+  /** The incarnation that asked, because ids restart with the process. */
+  readonly asker: number
+  /** The ranges whose replicas are missing, or in another term. */
+  readonly refused: readonly RangeId[]
+}
+
 export type ReplicaMessage =
   | AdvanceMessage
+  | TermCheckMessage
+  | TermCheckReplyMessage
   | FetchEntryMessage
   | FetchedEntryMessage
   | FetchRecordsMessage

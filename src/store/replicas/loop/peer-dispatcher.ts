@@ -17,6 +17,7 @@ import type { KnownNodes } from '../node/index/known-nodes.js'
 import type { MetaPublisher } from '../node/index/meta-publisher.js'
 import type { RangeIdAllocator } from '../node/index/range-id-allocator.js'
 import type { Replica } from '../replica/replica.js'
+import type { TermChecks } from '../requests/reads/term-checks.js'
 import type { Resolver } from '../requests/transactions/resolver.js'
 import { EarlyVotes } from './early-votes.js'
 
@@ -25,6 +26,7 @@ export interface PeerDispatcherDeps {
   readonly nodes: KnownNodes
   readonly metaPublisher: MetaPublisher
   readonly resolver: Resolver
+  readonly termChecks: TermChecks
   readonly ids: RangeIdAllocator
   readonly recovery: RecoveryHandler
   readonly diskSpace: DiskSpace
@@ -148,8 +150,11 @@ export class PeerDispatcher {
       case 'retireRequest':
       case 'retireAnswer':
         return this.#deps.merger.handleMessage(from, message)
+      case 'termCheckReply':
+        return this.#deps.termChecks.onReply(from, message)
+      case 'termCheck':
       case 'nodeHeartbeat':
-        // `NodeHeartbeats` already handled it when the frame arrived.
+        // `Store.receive` already handled these when the frame arrived.
         return
       case 'advance':
         return this.#advance(message)

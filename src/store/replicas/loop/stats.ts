@@ -64,6 +64,8 @@ export function storeStats(deps: {
   readonly replicas: { readonly size: number; readonly counters: ReplicaCounters }
   readonly catchingUp: readonly RangeId[]
   readonly lostFiles: readonly string[]
+  /** Reads that wait for a term check. Their replicas may be quiescent, so the counters omit them. */
+  readonly checkedReads: number
   readonly coldReads: number
   readonly transactions: TransactionStatus
   readonly lockWaiters: number
@@ -76,8 +78,10 @@ export function storeStats(deps: {
   readonly diskFreeBytes: number | null
   readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull' | 'isReserveExhausted'>
 }): StoreStats {
+  const totals = deps.replicas.counters.totals()
   return {
-    ...deps.replicas.counters.totals(),
+    ...totals,
+    reads: totals.reads + deps.checkedReads,
     replicas: deps.replicas.size,
     catchingUp: deps.catchingUp,
     lostFiles: deps.lostFiles,

@@ -31,6 +31,7 @@ import type { ReplicaHost } from '../replica/types.js'
 import { Watches } from '../requests/changes/watches.js'
 import { LeaderTransfers } from '../requests/leader-transfers.js'
 import { FollowerReads } from '../requests/reads/follower-reads.js'
+import { TermChecks } from '../requests/reads/term-checks.js'
 import { RequestHandler } from '../requests/request-handler.js'
 import { LockWaits } from '../requests/transactions/lock-waits.js'
 import { TransactionRequests } from '../requests/transactions/requests.js'
@@ -75,6 +76,7 @@ export class StoreComponents {
   readonly metaPublisher: MetaPublisher
   readonly ids: RangeIdAllocator
   readonly followerReads: FollowerReads
+  readonly termChecks: TermChecks
   readonly watches: Watches
   readonly diskSpace: DiskSpace
   readonly transfers: LeaderTransfers
@@ -184,7 +186,17 @@ export class StoreComponents {
     this.resolver = resolver
     this.lockWaits = new LockWaits({ limits, outbox, metrics, resolver, monotonicMs, markActive })
     this.transactions = new TransactionRequests({ replicas, resolver, metrics })
+    this.termChecks = new TermChecks({
+      ...{ clock, incarnation, replicas, outbox, metrics, buggify, wake },
+      onConfirmed: (replica, read, index) => this.requests.onConfirmed(replica, read, index),
+      onUnconfirmed: (replica, read) => {
+        this.requests.awaitRound(replica, read)
+        // A timer may have called this, and only a loop iteration sends a rejection.
+        wake()
+      },
+    })
     this.requests = new RequestHandler({
+      termChecks: this.termChecks,
       lockWaits: this.lockWaits,
       transactions: this.transactions,
       onRead: () => this.throttle.onRequest(),
@@ -265,6 +277,7 @@ export class StoreComponents {
       lifecycle: this.background.lifecycle,
     })
     this.dispatcher = new PeerDispatcher({
+      termChecks: this.termChecks,
       resolver,
       recovery: this.recovery,
       placement: this.placement,

@@ -99,8 +99,9 @@ export class Store {
     if (this.#stopped) return done()
     this.#stopped = true
     this.#serving = false
-    const { ticker, replicas, requests, ids, stateSync, writer } = this.#components
+    const { ticker, replicas, requests, ids, stateSync, writer, termChecks } = this.#components
     ticker.stop()
+    termChecks.abandonAll()
     for (const replica of replicas.values()) requests.rejectAll(replica, STOPPING)
     ids.rejectAll(STOPPING)
     const finish = (): void => {
@@ -130,13 +131,17 @@ export class Store {
   // ---- inputs: they only enqueue ----
 
   /**
-   * Queues a frame (a batch of messages from one peer). A frame with only node heartbeats is normally handled right
-   * here, which saves an idle node a loop iteration.
+   * Queues a frame (a batch of messages from one peer). A frame with only node heartbeats and term checks is normally
+   * handled right here, which saves the node a loop iteration.
    */
   receive(frame: PeerFrame): void {
     if (this.#stopped) return
-    const { nodeHeartbeats, ticker, time, dispatcher } = this.#components
+    const { nodeHeartbeats, ticker, time, dispatcher, termChecks } = this.#components
     ticker.catchUp()
+    for (const message of frame.messages) {
+      if (message.type === 'termCheck')
+        this.#options.transport.send(frame.from, [termChecks.answer(message, frame.incarnation)])
+    }
     const monotonicMs = this.#options.clock.monotonicMs()
     if (!nodeHeartbeats.onFrame(frame) && time.isReliable)
       return time.observePeerClock(frame.from, { wallMs: frame.wallMs, monotonicMs })
@@ -170,6 +175,7 @@ export class Store {
     this.#components.nodes.onDisconnected(node)
     this.#components.nodeHeartbeats.disconnected(node)
     this.#components.background.sender.peerDown(node)
+    this.#components.termChecks.abandon(node)
     for (const replica of this.#components.replicas.values()) {
       // A quiescent replica has no messages in flight.
       if (replica.raft.isQuiescent) continue
@@ -245,7 +251,8 @@ export class Store {
    * Runs one iteration of the main loop. It never awaits: the results of the I/O that it starts (WAL appends, fetches,
    * state batches) are inputs to a later iteration. The order of the steps matters:
    *
-   * 1. Read the inputs: finished WAL batches, frames from peers, client requests and the clock.
+   * 1. Read the inputs: finished WAL batches, frames from peers, client requests and the clock. The reads of all ranges
+   *    join a term check here, and plain gets are served as soon as its answer is read.
    * 2. Propose the queued commands, one entry per range, and start ReadIndex rounds. This comes after the frames, so
    *   that a read only joins a round that is sent after it arrived, and so that a deposed leader has already stepped
    *   down.
@@ -299,6 +306,7 @@ export class Store {
     this.#handleFrames()
     this.#components.requests.admitWaiting()
     this.#handleRequests()
+    this.#components.termChecks.flush()
     if (this.#components.ticker.take()) this.#tick(this.#components.ticker.now)
     this.#components.nodeHeartbeats.onIteration()
     this.#components.lateHeartbeats.onIteration(this.#components.ticker.now, this.#active)
@@ -461,6 +469,7 @@ export class Store {
       replicas,
       catchingUp: this.#components.catchUp.pendingRanges(),
       lostFiles: this.#components.lostFiles,
+      checkedReads: this.#components.termChecks.waiting,
       coldReads: requests.coldReads,
       transactions: this.#components.transactions.status,
       lockWaiters: this.#components.lockWaits.waiting,

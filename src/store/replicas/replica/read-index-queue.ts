@@ -32,7 +32,7 @@ export class ReadIndexQueue {
     this.#limits = limits
   }
 
-  /** Reads that wait to be confirmed, or for their index to be applied. */
+  /** Reads that wait for a round, or for their index to be applied. */
   get waiting(): number {
     return this.#waiting
   }
@@ -47,9 +47,22 @@ export class ReadIndexQueue {
     return this.#arrived.length > 0
   }
 
+  hasRoomFor(read: PendingRead): boolean {
+    return !this.#limits.exceeds('rangeReadBytesMax', this.#bytes + read.bytes)
+  }
+
+  /** Counts a read that waits in `TermChecks` towards the limit, until `unhold`. */
+  hold(read: PendingRead): void {
+    this.#bytes += read.bytes
+  }
+
+  unhold(read: PendingRead): void {
+    this.#bytes -= read.bytes
+  }
+
   /** Queues a read for the next round. Returns false if the queue is full. */
   enqueue(read: PendingRead): boolean {
-    if (this.#limits.exceeds('rangeReadBytesMax', this.#bytes + read.bytes)) return false
+    if (!this.hasRoomFor(read)) return false
     this.#bytes += read.bytes
     this.#waiting++
     this.#arrived.push(read)
@@ -81,6 +94,13 @@ export class ReadIndexQueue {
     if (index === null) return arrived
     this.#confirmed.push({ index, reads: covered })
     return arrived.filter((read) => !wantsLease(read))
+  }
+
+  /** Queues a read that a term check has confirmed. */
+  addConfirmed(read: PendingRead, index: LogIndex): void {
+    this.#bytes += read.bytes
+    this.#waiting++
+    this.#confirmed.push({ index, reads: [read] })
   }
 
   confirm(context: number, index: LogIndex): void {

@@ -18,6 +18,7 @@ const CHANCE_MAX: Readonly<Record<RarePath, number>> = {
   'late checkpoint': 0.7,
   'whole snapshot': 0.5,
   'merge without a node': 1,
+  'term check refused': 0.5,
 }
 
 /** Enables about 30% of the rare code paths for a run, each with a random probability. */

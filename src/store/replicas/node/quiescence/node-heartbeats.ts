@@ -61,13 +61,13 @@ export class NodeHeartbeats {
 
   /**
    * Handles the node heartbeats in a frame (a batch of messages from one peer) as soon as it arrives. Returns whether
-   * the frame also has other messages, which need a loop iteration.
+   * the frame also has messages that need a loop iteration, as all others but term checks do.
    */
   onFrame({ from, incarnation, messages }: PeerFrame): boolean {
     this.reachability.onFrame(from)
     let hasMore = false
     for (const message of messages) {
-      if (message.type !== 'nodeHeartbeat') hasMore = true
+      if (message.type !== 'nodeHeartbeat') hasMore ||= message.type !== 'termCheck'
       else if (this.reachability.onHeartbeat(from, incarnation, message)) this.#onReachabilityChange()
     }
     return hasMore
