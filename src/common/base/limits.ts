@@ -110,7 +110,10 @@ const defaults = {
    * Keys in a GC pass that visits only changed keys. It seeks to each key, so this many cost as much as a full pass.
    */
   gcPassKeysMax: 128,
-  /** Cache of the newest records of recently used keys, index included. A real node derives it from its cache size. */
+  /**
+   * Caches of the newest records and versions of recently used keys, indexes included. A real node derives it from its
+   * cache size.
+   */
   latestCacheBytes: 64 * MiB,
   /** Spans with only deleted records that a node remembers, so that scans can skip them. */
   emptySpansMax: 4_096,
@@ -123,7 +126,7 @@ const defaults = {
    * each. Later deadlines are found again by a scan.
    */
   deadlineBytesMax: 16 * MiB,
-  /** Larger values are not cached. */
+  /** Of a larger value, only the version is cached. */
   latestCacheValueBytesMax: 2 * KiB,
   /** Even an empty node holds two segments: the current one and a spare. */
   walSegmentBytes: 16 * MiB,

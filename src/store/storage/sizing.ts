@@ -57,11 +57,11 @@ export function defaultCacheBytes(memoryBytes: number): number {
   return Math.min(Math.max(Math.floor(memoryBytes / 8), CACHE_BYTES_MIN), CACHE_BYTES_MAX)
 }
 
-/** Divides the cache size: up to a quarter for the two memtables, a quarter for blocks, and the rest for records. */
+/** Divides the cache size: up to a quarter for the two memtables, an eighth for blocks, and the rest for `TieredCache`. */
 export function storageSizes(input: SizingInput): LevelSizes & { readonly latestCacheBytes: number } {
   const { cacheBytes, node = 1 as NodeId } = input
   const memtableBytes = Math.floor(Math.min(cacheBytes / 8, memtableBytesMax(input)))
-  const blockCacheBytes = Math.floor(cacheBytes / 4)
+  const blockCacheBytes = Math.floor(cacheBytes / 8)
   const tableBytes = Math.max(Math.floor(memtableBytes / 8), TABLE_BYTES_MIN)
   return {
     memtableBytes: Math.round(memtableBytes * staggerOf(node)),

@@ -7,10 +7,12 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { type Level, openLevel } from '../../../src/store/storage/leveldb/database.js'
 import { Seeker } from '../../../src/store/storage/leveldb/seeker.js'
 import { SMALL_LEVEL_SIZES } from '../../../src/store/storage/sizing.js'
+import type { Seek } from '../../../src/store/storage/types.js'
 
 const binding = createRequire(import.meta.url)('classic-level/binding.js') as {
   iterator_nextv(): Promise<unknown[]>
   iterator_close(): void
+  db_get_many(database: unknown, keys: unknown[]): Promise<unknown[]>
 }
 
 let directory: string
@@ -32,7 +34,15 @@ afterEach(async () => {
 })
 
 function seekValues(...keys: string[]): Promise<(string | null)[]> {
-  const seeks = keys.map((key) => ({ gte: Buffer.from(key), lt: Buffer.from(`${key}\0`) }))
+  return valuesAt(keys.map((key) => ({ gte: Buffer.from(key), lt: Buffer.from(`${key}\0`) })))
+}
+
+/** Finds the first rows at or after the keys, with the hint that these very keys exist. */
+function lookUpValues(...keys: string[]): Promise<(string | null)[]> {
+  return valuesAt(keys.map((key) => ({ gte: Buffer.from(key), lt: Buffer.from('z'), isExact: true })))
+}
+
+function valuesAt(seeks: readonly Seek[]): Promise<(string | null)[]> {
   return new Promise((resolve, reject) =>
     seeker.seek(seeks, (error, rows) => {
       if (error === null) resolve(rows.map((row) => row && Buffer.from(row.value).toString()))
@@ -71,6 +81,36 @@ test('closing the database waits for the requests in progress', async () => {
   const found = seekValues('a', 'b')
   await level.close()
   expect(await found).toEqual(['first', 'second'])
+})
+
+test('a point lookup needs no iterator, unless its row is missing', async () => {
+  const next = vi.spyOn(binding, 'iterator_nextv')
+  expect(await lookUpValues('b', 'a')).toEqual(['second', 'first'])
+  expect(next).not.toHaveBeenCalled()
+  expect(await lookUpValues('a', 'ab', 'c')).toEqual(['first', 'second', null])
+})
+
+test.each([
+  { keys: 3, jobs: [1, 1, 1] },
+  { keys: 16, jobs: [4, 4, 4, 4] },
+  { keys: 70, jobs: [16, 16, 16, 16, 6] },
+])('$keys point lookups are divided among the threads', async ({ keys, jobs }) => {
+  const getMany = vi.spyOn(binding, 'db_get_many')
+  await Promise.all(Array.from({ length: keys }, () => lookUpValues('a')))
+  expect(getMany.mock.calls.map(([, job]) => job.length)).toEqual(jobs)
+})
+
+test('an unreadable row fails only its own request, although others share its job', async () => {
+  vi.spyOn(binding, 'db_get_many').mockRejectedValueOnce(new Error('bad block'))
+  vi.spyOn(binding, 'iterator_nextv').mockRejectedValueOnce(new Error('bad block'))
+  const results = await Promise.allSettled(Array.from({ length: 8 }, () => lookUpValues('a')))
+  expect(results.map(({ status }) => status)).toEqual(['rejected', ...Array(7).fill('fulfilled')])
+})
+
+test('closing the database waits for a point lookup that turns into a seek', async () => {
+  const found = lookUpValues('ab')
+  await level.close()
+  expect(await found).toEqual(['second'])
 })
 
 test('a request fails once the database is closed', async () => {

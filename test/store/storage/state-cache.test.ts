@@ -1,9 +1,10 @@
 import * as fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { StorageId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { StoredValue } from '../../../src/store/kv/types.js'
 import { LatestCache } from '../../../src/store/storage/state/latest-cache.js'
+import { TieredCache } from '../../../src/store/storage/state/tiered-cache.js'
 import { times } from '../../support/property.js'
 import { anyCodec, anyKey } from './codec-arbitraries.js'
 
@@ -23,6 +24,26 @@ function get(cache: LatestCache, storage: StorageId, key: string): StoredValue |
 function cacheOf(bytes: number, valueBytesMax: number): LatestCache {
   return new LatestCache({ ...limits, latestCacheBytes: bytes, latestCacheValueBytesMax: valueBytesMax })
 }
+
+test('the caches of records and of versions together take the configured memory', () => {
+  const latestCacheBytes = 10 * 1024 * 1024
+  const allocated: number[] = []
+  vi.stubGlobal(
+    'Int32Array',
+    class extends Int32Array {
+      constructor(length: number) {
+        super(length)
+        allocated.push(this.byteLength)
+      }
+    },
+  )
+  try {
+    new TieredCache({ ...limits, latestCacheBytes })
+  } finally {
+    vi.unstubAllGlobals()
+  }
+  expect(allocated.reduce((sum, bytes) => sum + bytes)).toBe(latestCacheBytes)
+})
 
 describe('the latest-version cache', () => {
   test('caches values, tombstones and absent keys per storage id', () => {

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
@@ -211,6 +211,45 @@ describe('the state store', () => {
     return answer!
   }
 
+  test.each([
+    { what: 'a large value', values: ['x'.repeat(200)], isExact: true },
+    { what: 'a large value that replaced another', values: ['x'.repeat(200), 'y'.repeat(200)], isExact: true },
+    { what: 'a small value', values: ['x'], isExact: false },
+    { what: 'a tombstone that replaced a large value', values: ['x'.repeat(200), null], isExact: false },
+  ])('fetches $what, by a point lookup if its version is cached', ({ values, isExact }) => {
+    store = openWith(db, { cacheBytes: 4_096 })
+    for (const [index, value] of values.entries()) store.write(batchOf('a', 1 + index, value), 0)
+    steps.runAll()
+    const seek = vi.spyOn(db as StateDb, 'seek')
+    expect(text(fetched('a'))).toBe(values.at(-1))
+    expect(seek.mock.lastCall![0]).toMatchObject([{ isExact }])
+  })
+
+  test('does not keep the cached version of a key that is overwritten with a small value', () => {
+    store = openWith(db, { cacheBytes: 4_096 })
+    store.write(batchOf('a', 1, 'x'.repeat(200)), 0)
+    store.write(batchOf('a', 2, 'y'), 0)
+    steps.runAll()
+    expect(text(fetched('a'))).toBe('y')
+  })
+
+  test('does not use a cached version for an older read, or after a snapshot has replaced the state', () => {
+    store = openWith(db, { cacheBytes: 4_096 })
+    const [first, second, third] = ['1', '2', '3'].map((digit) => digit.repeat(200)) as [string, string, string]
+    store.write(batchOf('a', 1, first), 0)
+    store.write(batchOf('a', 2, second), 0)
+    steps.runAll()
+    let older: StoredValue | null | undefined
+    store.fetch([{ storage, key: 'a', upTo: 1 as Version, isHistorical: true }], (found) => {
+      older = found?.[0]
+    })
+    store.ingest(batchOf('a', 3, third), () => {})
+    steps.runAll()
+    expect(text(older)).toBe(first)
+    expect(store.tryActivateIngested([{ storage, span: ALL }])).toBe(true)
+    expect(text(fetched('a'))).toBe(third)
+  })
+
   test('flushes records in order, once their WAL batch is durable', () => {
     store.write(batchOf('a', 1, 'x'), 2)
     store.write(batchOf('b', 2, 'y'), 1)
@@ -280,7 +319,8 @@ describe('the state store', () => {
   })
 
   test('a read that began before a write does not put the older value into the cache', () => {
-    store = openWith(db, { cacheBytes: 32 + 60 })
+    // The share of the records has room for the index and one record.
+    store = openWith(db, { cacheBytes: 154 })
     store.write(batchOf('a', 1, 'old'), 0)
     steps.runAll()
     store.write(batchOf('other', 2, 'evicts a'), 0)

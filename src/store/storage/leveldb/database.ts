@@ -15,6 +15,7 @@ import type {
   DbRow,
   KeyBounds,
   ScrubStatus,
+  Seek,
   SlowMiss,
   StateCorruption,
   StateDb,
@@ -211,10 +212,7 @@ export class LevelDb implements StateDb {
     toCallbacks(this.#remove(keys), () => done(null), done)
   }
 
-  seek(
-    seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
-    done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
-  ): void {
+  seek(seeks: readonly Seek[], done: (error: Error | null, found: readonly (DbRow | null)[]) => void): void {
     this.#seeker.seek(seeks, (error, found) => done(error && readError(error), found))
   }
 
