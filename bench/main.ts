@@ -36,6 +36,8 @@ interface Options {
 }
 
 const OPERATION_NAMES = { put: 'put', get: 'get', leaseGet: 'get, leader lease' } as const
+/** One range for each node. A single range has all calls in one batch, which no real store does. */
+const BASELINE_RANGES = 3
 const MANY_RANGES_CONCURRENCY = 64
 const WARM_UP_CONCURRENCY = 64
 
@@ -54,7 +56,7 @@ await runCommand(
       json: 'print JSON',
     },
     secondsMax: ({ rounds, seconds, ranges }) =>
-      120 + rounds * ((systems.length + 1) * (200 + 10 * seconds) + ranges / 5),
+      120 + rounds * ((systems.length + 2) * (200 + 10 * seconds) + ranges / 5),
   },
   async ({ compare, systems: systemNames, 'single-caller': singleCaller, rounds, seconds, ranges, json }, scope) => {
     const options = { singleCaller, seconds, ranges }
@@ -63,8 +65,9 @@ await runCommand(
     for (let round = 1; round <= rounds; round++) {
       for (const system of chosen) {
         const rows = await measureSystem(system, options, scope)
-        if (system.hasRanges && !singleCaller)
-          rows.push(...(await measureRanges(system, { ...options, singleRange: rows }, scope)))
+        const rangeCounts = system.hasRanges && !singleCaller ? new Set([BASELINE_RANGES, ranges]) : []
+        for (const count of rangeCounts)
+          rows.push(...(await measureRanges(system, { ...options, ranges: count, singleRange: rows }, scope)))
         measured.push(...rows)
       }
       process.stderr.write(`round ${round} of ${rounds} done\n`)

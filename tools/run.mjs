@@ -81,6 +81,7 @@ const tasks = {
       large: { about: 'YCSB on data ten times the caches, against bare LevelDB', program: 'bench/store/large.js' },
       failover: { about: 'how long writes pause when nodes fail', program: 'bench/cluster/failover.js' },
       ranges: { about: 'the cost of splits and of many ranges', program: 'bench/cluster/ranges.js' },
+      spread: { about: 'puts and gets over 3, 100 and 1,000 ranges', program: 'bench/cluster/spread.js' },
       scale: { about: 'throughput with more nodes and hosts', program: 'bench/cluster/scale.js' },
       traffic: {
         about: 'simulated messages and rows at up to 100 nodes and hosts',

@@ -5,7 +5,8 @@
 import { type NodeProcess, ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { findDataLeader } from '../lib/leader.js'
+import { BUILD_SETTING, buildOptions } from '../lib/find-build.js'
+import { findDataLeader, spreadLeaders } from '../lib/leader.js'
 import { median, sendResults } from '../lib/report.js'
 
 const WRITERS_MIN = 16
@@ -41,9 +42,11 @@ class WriteLoad {
   longestPauseMs = 0
   readonly #writers: { acknowledged: number; lastAckMs: number }[]
   readonly #running: Promise<unknown>
+  readonly #readsBack: boolean
   #isStopped = false
 
-  constructor(db: Holdfast, prefixes: readonly string[]) {
+  constructor(db: Holdfast, prefixes: readonly string[], { readsBack }: { readsBack: boolean }) {
+    this.#readsBack = readsBack
     const count = Math.max(WRITERS_MIN, prefixes.length)
     this.#writers = Array.from({ length: count }, () => ({ acknowledged: 0, lastAckMs: performance.now() }))
     this.#running = Promise.all(
@@ -56,7 +59,9 @@ class WriteLoad {
   async #runWriter(db: Holdfast, index: number, prefix: string): Promise<void> {
     const writer = this.#writers[index]!
     for (let n = 0; !this.#isStopped; n++) {
-      await db.put(`${prefix}-failover-${index}`, n)
+      const key = `${prefix}-failover-${index}`
+      await db.put(key, n)
+      if (this.#readsBack && (await db.get(key)) !== n) throw new Error(`a get of ${key} missed the put before it`)
       const now = performance.now()
       this.longestPauseMs = Math.max(this.longestPauseMs, now - writer.lastAckMs)
       writer.lastAckMs = now
@@ -90,18 +95,21 @@ await runCommand(
       rounds: { value: 10, min: 1, max: 100, about: 'how often to inject each fault' },
       faults: { value: Object.keys(faults).join(','), about: 'faults to inject' },
       ranges: { value: 1, min: 1, max: 1_000, about: 'number of data ranges' },
+      spread: 'spread the leaders over the nodes before each fault',
+      gets: 'follow each put with a get, which counts towards the pause',
+      build: BUILD_SETTING,
       json: 'print JSON',
     },
     secondsMax: ({ rounds, ranges }) => 120 + 4 * rounds * (60 + ranges / 10),
   },
-  async ({ rounds, faults: faultNames, ranges, json }, scope) => {
+  async ({ rounds, faults: faultNames, ranges, spread, gets, build, json }, scope) => {
     const chosen = faultNames.split(',').map((name): Fault => {
       if (Object.hasOwn(faults, name)) return name as Fault
       throw new UsageError(`--faults: expected some of ${Object.keys(faults).join(', ')}, got ${name}`)
     })
     /** One key prefix per range. */
     const prefixes = Array.from({ length: ranges }, (_, index) => String(index).padStart(4, '0'))
-    const cluster = await ProcessCluster.start({ splitAt: prefixes.slice(1) })
+    const cluster = await ProcessCluster.start({ splitAt: prefixes.slice(1), ...(await buildOptions(build, scope)) })
     scope.defer('the cluster', () => cluster.stop())
     const db = await cluster.connect({ timeout: 60_000 })
     scope.defer('the client', () => db.close())
@@ -109,12 +117,15 @@ await runCommand(
       const keys = Array.from({ length: 100 }, (_, index) => `${prefixes[(from + index) % ranges]}-key-${from + index}`)
       await Promise.all(keys.map((key) => db.put(key, key)))
     }
-    const load = new WriteLoad(db, prefixes)
+    const load = new WriteLoad(db, prefixes, { readsBack: gets })
     scope.defer('the writers', () => load.stop())
     const rows: FailoverResults = []
     for (const fault of chosen) {
       const pausesMs: number[] = []
-      for (let round = 0; round < rounds; round++) pausesMs.push(await measurePause(fault, { cluster, db, load }))
+      for (let round = 0; round < rounds; round++) {
+        if (spread) await waitUntil('the leaders are spread', 60_000, () => spreadLeaders(db))
+        pausesMs.push(await measurePause(fault, { cluster, db, load }))
+      }
       rows.push({ fault, rounds, medianMs: Math.round(median(pausesMs)), maxMs: Math.round(Math.max(...pausesMs)) })
     }
     if (json) console.log(JSON.stringify(rows))

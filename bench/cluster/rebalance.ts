@@ -8,6 +8,7 @@ import type { Holdfast } from '../../src/client/index.js'
 import { Dataset, MiB, startLoadedCluster } from '../lib/dataset.js'
 import { ElasticCluster } from '../lib/elastic-cluster.js'
 import { hashOfExport } from '../lib/exports.js'
+import { BUILD_SETTING, buildOptions } from '../lib/find-build.js'
 import { FixedRateLoad, LatencyHistogram } from '../lib/fixed-rate-load.js'
 import { measureLoad, WARM_UP_CALLS } from '../lib/load.js'
 
@@ -43,7 +44,7 @@ await runCommand(
       'Grows a cluster from three nodes to five and removes the original three, under load and while ranges split.',
     settings: {
       'size-mib': { value: 1_024, min: 8, max: 65_536, about: 'size of the data' },
-      ranges: { value: 64, min: 4, max: 512, about: 'initial number of ranges' },
+      ranges: { value: 64, min: 1, max: 512, about: 'initial number of ranges' },
       'load-percent': {
         value: 40,
         min: 1,
@@ -58,6 +59,14 @@ await runCommand(
       },
       'split-interval': { value: 10, min: 1, max: 600, about: 'seconds between two splits' },
       'snapshot-rate': { value: '', about: 'bytes per second, for example 8MiB' },
+      'range-max-size': { value: '', about: 'the size at which nodes split a range, for example 1GiB' },
+      steps: {
+        value: Object.keys(STEPS).length,
+        min: 1,
+        max: Object.keys(STEPS).length,
+        about: 'how many steps to run',
+      },
+      build: BUILD_SETTING,
     },
     secondsMax: ({ 'size-mib': mib, seconds }) => 900 + 7 * seconds + 8 * mib,
   },
@@ -69,12 +78,17 @@ await runCommand(
       seconds,
       'split-interval': splitInterval,
       'snapshot-rate': snapshotRate,
+      'range-max-size': rangeMaxSize,
+      steps,
+      build: buildName,
     },
     scope,
   ) => {
     const rows = new Dataset(mib)
-    const { db, ...initial } = await startLoadedCluster(scope, { rows, ranges, snapshotRate })
-    const cluster = new ElasticCluster({ ...initial, db, scope })
+    const { build, flags } = await buildOptions(buildName, scope)
+    if (rangeMaxSize !== '') flags.push('--range-max-size', rangeMaxSize)
+    const { db, ...initial } = await startLoadedCluster(scope, { rows, ranges, snapshotRate, build, flags })
+    const cluster = new ElasticCluster({ ...initial, db, scope, flags })
     await db.cluster.configure({ deadAfter: DEAD_AFTER_MS }, { timeout: 60_000 })
     const exported = await hashOfExport(cluster)
     await cluster.waitUntilBalanced()
@@ -95,7 +109,7 @@ await runCommand(
     console.log(`before: ${await load.measureDuring(() => sleep(1_000 * seconds))}`)
     const stepLatencies = new LatencyHistogram()
     let neededBytes = 0
-    for (const [name, step] of Object.entries(STEPS)) {
+    for (const [name, step] of Object.entries(STEPS).slice(0, steps)) {
       const startMs = performance.now()
       const movedBefore = await cluster.movedBytes()
       const neededBefore = neededBytes

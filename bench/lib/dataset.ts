@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { parseSize } from '../../cli/input/size.js'
+import type { Build } from '../../jepsen-like-tests/cluster/builds.js'
 import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -58,12 +59,16 @@ interface LoadedClusterOptions {
   readonly ranges: number
   /** The cluster's snapshot rate, such as 8MiB, or an empty string for the default. */
   readonly snapshotRate: string
+  readonly build: Build
+  /** Additional flags of `holdfast start`. */
+  readonly flags: readonly string[]
 }
 
 /** Starts a three-node cluster with `ranges` data ranges, and writes the data set to it. */
-export async function startLoadedCluster(scope: Scope, { rows, ranges, snapshotRate }: LoadedClusterOptions) {
+export async function startLoadedCluster(scope: Scope, options: LoadedClusterOptions) {
+  const { rows, ranges, snapshotRate, build, flags } = options
   const onCreated = (created: ProcessCluster) => scope.defer('processes', () => created.stop())
-  const cluster = await ProcessCluster.start({ splitAt: rows.splitKeys(ranges), onCreated })
+  const cluster = await ProcessCluster.start({ splitAt: rows.splitKeys(ranges), build, flags, onCreated })
   const db = await cluster.connect({ timeout: 60_000 })
   scope.defer('client', () => db.close())
   if (snapshotRate !== '') await db.cluster.configure({ snapshotBytesPerSecond: parseSize(snapshotRate) })

@@ -13,6 +13,8 @@ interface ElasticClusterDeps {
   readonly cluster: ProcessCluster
   readonly db: Holdfast
   readonly scope: Scope
+  /** Additional flags of `holdfast start` for the nodes that join. */
+  readonly flags?: readonly string[]
 }
 
 /**
@@ -37,7 +39,7 @@ export class ElasticCluster {
   }
 
   async addNode(): Promise<number> {
-    const { cluster, scope } = this.#deps
+    const { cluster, scope, flags = [] } = this.#deps
     const id = this.#receivedBytes.size + 1
     const [listen, peerListen, http] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
     const directory = join(dirname(cluster.nodes[0]!.directory), `node-${id}`)
@@ -46,7 +48,9 @@ export class ElasticCluster {
       directory,
       logFile: `${directory}.log`,
       join: this.#running.map(({ peerAddress }) => peerAddress),
+      flags,
     })
+    node.build = cluster.nodes[0]!.build
     scope.defer(`node ${id}`, () => node.close())
     node.start()
     this.#receivedBytes.set(node, 0)

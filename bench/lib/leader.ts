@@ -1,6 +1,6 @@
 import { type NodeProcess, type ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import type { Holdfast, HoldfastError } from '../../src/client/index.js'
-import { forEachConcurrently } from './load.js'
+import { forEachConcurrently, KEY_COUNT, keyAt } from './load.js'
 
 /** Range 1 is the meta range. Until the first split, range 2 holds all data. */
 const FIRST_DATA_RANGE = 2
@@ -19,6 +19,12 @@ export function findDataLeader(cluster: ProcessCluster, db: Holdfast): Promise<N
 /** Returns the node that leads the most ranges. It retries, because a status request can time out under heavy load. */
 export function findBusiestLeader(cluster: ProcessCluster, db: Holdfast): Promise<NodeProcess> {
   return waitUntil('the cluster reports its status', 60_000, () => cluster.busiestLeader(db))
+}
+
+/** Splits the keys of `keyAt` into ranges of equal size, and spreads their leaders. */
+export async function splitAndSpread(db: Holdfast, ranges: number): Promise<void> {
+  for (let index = 1; index < ranges; index++) await db.cluster.split(keyAt(Math.floor((index * KEY_COUNT) / ranges)))
+  if (ranges > 1) await spreadLeaders(db)
 }
 
 /**

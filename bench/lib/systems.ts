@@ -13,8 +13,8 @@ import { Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 import { connectBaseline } from './baseline/client.js'
-import { spreadLeaders } from './leader.js'
-import { KEY_COUNT, type KeyValueClient, keyAt } from './load.js'
+import { splitAndSpread } from './leader.js'
+import type { KeyValueClient } from './load.js'
 import { findPostgres, startPostgres } from './postgres-server.js'
 import { spawnServer } from './spawn-server.js'
 
@@ -55,8 +55,7 @@ const holdfast: System = {
   async start(_, { ranges = 1, wrapper = [] } = {}) {
     const cluster = await ProcessCluster.start({ wrapper })
     const db = await cluster.connect()
-    for (let index = 1; index < ranges; index++) await db.cluster.split(keyAt(Math.floor((index * KEY_COUNT) / ranges)))
-    if (ranges > 1) await spreadLeaders(db)
+    await splitAndSpread(db, ranges)
     return toRunningSystem(cluster, db)
   },
 }

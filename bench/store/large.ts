@@ -7,6 +7,7 @@ import type { Holdfast } from '../../src/client/index.js'
 import { storageSizes } from '../../src/store/storage/sizing.js'
 import { BareLevel } from '../lib/bare-level.js'
 import { MiB } from '../lib/dataset.js'
+import { BUILD_SETTING, buildOptions } from '../lib/find-build.js'
 import { type Measurement, measureWarmLoad, warmUp } from '../lib/load.js'
 import { NodeMetrics } from '../lib/node-metrics.js'
 import { cpuSeconds, MemorySampler, writtenBytes } from '../lib/process-stats.js'
@@ -185,6 +186,8 @@ await runCommand(
       cache: { value: 128, min: 16, max: 4_096, about: 'cache size of each node in MiB' },
       seconds: { value: 5, min: 1, max: 120, about: 'duration of each measurement' },
       concurrency: { value: 128, min: 1, max: 1_024, about: 'number of concurrent requests' },
+      'cold-only': 'measure only cold reads, without YCSB and the last restart',
+      build: BUILD_SETTING,
     },
     secondsMax: ({ rows, seconds }) => 900 + rows / 200 + 30 * seconds,
   },
@@ -192,6 +195,7 @@ await runCommand(
     if (process.platform !== 'linux') throw new SkipError('this benchmark reads /proc, which this system does not have')
     const cluster = await ProcessCluster.start({
       nodes: settings.nodes,
+      build: (await buildOptions(settings.build, scope)).build,
       flags: ['--cache-size', `${settings.cache}MiB`],
       onCreated: (created) => scope.defer('processes', () => created.stop()),
     })
@@ -206,7 +210,7 @@ await runCommand(
     const earlyGets = await benchmark.loadAndGet()
     printMemory('while loading')
     await benchmark.compareColdReads(earlyGets)
-    await benchmark.runWorkloads()
+    if (!settings['cold-only']) await benchmark.runWorkloads()
     printMemory('while serving')
     printTable(
       ['workload', 'per second', 'before the warm-up', 'p50 ms', 'p99 ms', 'CPU µs each'],
@@ -219,7 +223,7 @@ await runCommand(
         row.cpuUs,
       ]),
     )
-    await benchmark.restart('SIGKILL')
+    if (!settings['cold-only']) await benchmark.restart('SIGKILL')
     await sendResults<LargeResults>(benchmark.results)
     return null
   },

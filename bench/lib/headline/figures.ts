@@ -63,11 +63,21 @@ function storeFigures(rows: PartResults['store']): Figure[] {
   return [
     ...STORE_CALLERS.map((callers) => storeFigure(`Puts/s, ${callersOf(callers)}`, rows, 'put', callers)),
     storeFigure('Puts/s, 1 caller, first 10 s of a new cluster', rows, 'put, first 10 s', 1),
-    storeFigure('Puts/s, 64 callers, 100 ranges with spread leaders', rows, 'put, 100 ranges', 64),
+    ...spreadFigures('Puts/s', rows, 'put'),
     ...STORE_CALLERS.map((callers) => storeFigure(`Gets/s, ${callersOf(callers)}`, rows, 'get', callers)),
-    storeFigure('Gets/s, 64 callers, 100 ranges with spread leaders', rows, 'get, 100 ranges', 64),
+    ...spreadFigures('Gets/s', rows, 'get'),
     storeFigure('Gets/s, 1 caller, with a leader lease', rows, 'get, leader lease', 1),
   ]
+}
+
+/** One figure for each number of ranges that was measured. */
+function spreadFigures(unit: string, rows: PartResults['store'], op: 'put' | 'get'): Figure[] {
+  return rows.flatMap((row) => {
+    const ranges = new RegExp(`^${op}, (\\d+ ranges)$`).exec(row.op)?.[1]
+    return ranges === undefined
+      ? []
+      : [storeFigure(`${unit}, 64 callers, ${ranges} with spread leaders`, rows, row.op, 64)]
+  })
 }
 
 export function slowDiskFigures({ rows }: PartResults['slow-disk'], prefix = ''): Figure[] {

@@ -18,6 +18,7 @@ const RANGE_MEASUREMENTS = [
 /** The rows of the headline table that the README shows. They include those where other systems are far ahead. */
 const SUMMARY_ROWS = [
   'Puts/s, 64 callers',
+  'Puts/s, 64 callers, 3 ranges with spread leaders',
   'Puts/s, 64 callers, 100 ranges with spread leaders',
   'Gets/s, 1 caller',
   'Gets/s, 64 callers',
