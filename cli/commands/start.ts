@@ -112,7 +112,7 @@ takes more than 15 seconds, it exits with 3.`,
     )
     .option(
       '--range-max-size <size>',
-      'split a range once it takes this much disk space (default: 64MiB)',
+      'split a range once it takes this much disk space (default: a quarter of the disk reserve, from 64MiB to 256MiB)',
       size({ min: SIZE_SETTING_MIN }),
     )
     .option(

@@ -54,9 +54,9 @@ const defaults = {
   /**
    * A leader splits its range above this size on disk (compressed, including retained versions). Load-based splits also
    * count as hits of this limit. The estimate leaves out the node's most recent writes, which are not in LevelDB's
-   * tables yet.
+   * tables yet. A node with a small disk lowers it (`defaultSplitBytes`).
    */
-  splitBytes: 64 * MiB,
+  splitBytes: 256 * MiB,
   /** How long a leader samples request keys before it splits its range by load. */
   loadSampleMs: 10_000,
   splitsWaitingMax: 1_000,

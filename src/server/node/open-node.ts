@@ -15,7 +15,7 @@ import { knownState } from '../../store/replicas/node/state/known-state.js'
 import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
 import { type DataDirectory, watchIdentityFiles } from '../../store/storage/data-directory.js'
 import { unlessWalBlocks } from '../../store/storage/disk-full.js'
-import { DiskMonitor, defaultReserveBytes } from '../../store/storage/disk-monitor.js'
+import { DiskMonitor } from '../../store/storage/disk-monitor.js'
 import type { RealFiles } from '../../store/storage/files-node.js'
 import { incarnationHistoryOf, type NodeIdentity } from '../../store/storage/identity.js'
 import type { LevelDb } from '../../store/storage/leveldb/database.js'
@@ -38,8 +38,8 @@ export interface OpenNodeOptions {
   readonly self: NodeInfo
   /** The node's locality and disk capacity, which the allocator uses to place replicas. */
   readonly site: NodeSite
-  /** See `NodeOptions`. */
-  readonly diskReserveBytes: number | undefined
+  /** See `NodeOptions.diskReserveBytes`. */
+  readonly reserveBytes: number
   readonly security: NodeSecurity
   /** The random id of this run of the node's process. */
   readonly incarnation: IncarnationId
@@ -143,7 +143,6 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     onRejected,
   })
   const bootstrap = identity.bootstrap ?? { nodes: [], ranges: [] }
-  const reserveBytes = options.diskReserveBytes ?? defaultReserveBytes(site.capacityBytes)
   const fileMonitor = new LostFilesMonitor({
     find: async () => [
       ...(await findLostIdentityFiles()),
@@ -162,7 +161,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     site,
     disk: new DiskMonitor({
       directory: options.dataDir,
-      reserveBytes,
+      reserveBytes: options.reserveBytes,
       writtenBytes: () => wal.appendedBytes + db.writtenBytes,
     }),
     security: options.security,

@@ -16,6 +16,7 @@ import {
 import { NodeLogger } from '../../common/process/node-logger.js'
 import { type DataDirectory, openDataDirectory } from '../../store/storage/data-directory.js'
 import { isDiskFull } from '../../store/storage/disk-full.js'
+import { defaultReserveBytes, defaultSplitBytes } from '../../store/storage/disk-monitor.js'
 import { writeIdentity } from '../../store/storage/identity.js'
 import { declaredLostError, PeerIncarnations } from '../../store/storage/peer-incarnations.js'
 import { createAuthHandler } from '../api/auth-handler.js'
@@ -101,7 +102,7 @@ export interface NodeOptions {
   /**
    * A range that this node leads is split once it takes more bytes than this on disk.
    *
-   * @defaultValue 64 MiB
+   * @defaultValue 256 MiB, or a quarter of the disk reserve if that is less, but at least 64 MiB
    */
   readonly rangeMaxBytes?: number | undefined
   /**
@@ -336,6 +337,7 @@ async function startComponents(
     becomeMember: async (member) => {
       const { cluster, node } = member
       nodeId = node
+      const reserveBytes = options.diskReserveBytes ?? defaultReserveBytes(site.capacityBytes)
       open = await shutdown.trackOpen(() =>
         openNode({
           dataDir,
@@ -350,8 +352,8 @@ async function startComponents(
           dialer,
           peerRegistry: peerIncarnations,
           wasUnclean: shutdown.wasUnclean,
-          diskReserveBytes: options.diskReserveBytes,
-          limits: limitsOf(options),
+          reserveBytes,
+          limits: limitsOf(options, reserveBytes),
           cacheBytes: options.cacheBytes,
           clock: monitor.clock,
           logger,
@@ -488,7 +490,8 @@ function admit({ store, peers }: OpenNode, request: JoinRequest): Promise<JoinRe
   })
 }
 
-function limitsOf({ walSegmentBytes = limits.walSegmentBytes, rangeMaxBytes }: NodeOptions): typeof limits {
-  const splitBytes = rangeMaxBytes ?? limits.splitBytes
+function limitsOf(options: NodeOptions, reserveBytes: number): typeof limits {
+  const { walSegmentBytes = limits.walSegmentBytes } = options
+  const splitBytes = options.rangeMaxBytes ?? defaultSplitBytes(reserveBytes)
   return { ...limits, walSegmentBytes, splitBytes }
 }

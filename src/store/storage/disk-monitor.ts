@@ -1,9 +1,11 @@
+import { limits } from '../../common/base/limits.js'
 import { diskSpaceOf } from './disk-space.js'
 import type { DiskUsage } from './types.js'
 
 const MiB = 2 ** 20
 /** The minimum covers the Raft log between two checkpoints, two memtables and the output of a compaction. */
 const RESERVE = { fraction: 0.05, bytesMin: 256 * MiB, bytesMax: 2_048 * MiB }
+const RANGES_PER_RESERVE = 4
 const REFRESH = { afterMs: 1_000, afterBytes: 4 * MiB }
 
 /** The default reserve for a disk of this size. It is 0 if the file system does not report its size. */
@@ -11,6 +13,15 @@ export function defaultReserveBytes(capacityBytes: number | null): number {
   if (capacityBytes === null) return 0
   const bytes = Math.max(RESERVE.bytesMin, RESERVE.fraction * capacityBytes)
   return Math.round(Math.min(bytes, RESERVE.bytesMax, capacityBytes / 2))
+}
+
+/**
+ * The default size at which a node splits its ranges: a quarter of its disk reserve, within bounds. A full node must be
+ * able to take a snapshot of a range out of its reserve, or it might never catch up and free space.
+ */
+export function defaultSplitBytes(reserveBytes: number): number {
+  const fitting = Math.floor(Math.max(reserveBytes, RESERVE.bytesMin) / RANGES_PER_RESERVE)
+  return Math.min(fitting, limits.splitBytes)
 }
 
 /**

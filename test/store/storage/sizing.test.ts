@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { resolveCacheBytes } from '../../../src/server/node/cache-size.js'
+import { defaultReserveBytes, defaultSplitBytes } from '../../../src/store/storage/disk-monitor.js'
 import { storageSizes } from '../../../src/store/storage/sizing.js'
 
 const MiB = 1024 * 1024
@@ -23,6 +24,21 @@ test.each([16 * MiB, 100_000_001, GiB, 4 * GiB])('a cache size of %i bytes is di
   expect(Object.values(sizes).filter((size) => !Number.isInteger(size) || size <= 0 || size >= 2 ** 32)).toEqual([])
   expect(sizes.openTablesMax * sizes.tableBytes).toBeGreaterThanOrEqual(100 * cacheBytes)
 })
+
+test.each([
+  { diskGiB: 1, rangeMiB: 64 },
+  { diskGiB: 5, rangeMiB: 64 },
+  { diskGiB: 10, rangeMiB: 128 },
+  { diskGiB: 20, rangeMiB: 256 },
+  { diskGiB: 2_000, rangeMiB: 256 },
+])(
+  'ranges split at $rangeMiB MiB on a disk of $diskGiB GiB, so that four fit into its reserve',
+  ({ diskGiB, rangeMiB }) => {
+    const reserveBytes = defaultReserveBytes(diskGiB * GiB)
+    expect(defaultSplitBytes(reserveBytes)).toBe(rangeMiB * MiB)
+    expect(reserveBytes).toBeGreaterThanOrEqual(4 * rangeMiB * MiB)
+  },
+)
 
 test('a small disk or small ranges limit the memtable', () => {
   const inputs = [
