@@ -27,9 +27,9 @@ export function restoreDataCommand(context: Context): Command {
     summary: 'copy keys, table rows and entities from a backup into a running cluster',
     details: `
 Restores what is missing, and deletes nothing. Rows get their index entries, keys keep their
-deadlines, and entities are committed by their hosts, which must be running. Whatever exists with
-another value, or would violate a unique index, is left alone and listed as a conflict, and the exit
-code is then 1. The command is safe to interrupt and to repeat.
+deadlines, and entities are committed with their collections by their hosts, which must be running.
+Whatever exists with another value, or would violate a unique index, is left alone and listed as a
+conflict, and the exit code is then 1. The command is safe to interrupt and to repeat.
 
 The four selectors and --exclude can be repeated. The selected data is first copied to TMPDIR.
 docs/guides/backup.md has a runbook.`,

@@ -11,7 +11,7 @@ import { type ClusterOptions, commaList, duration, integer } from '../input/argu
 const dropOption = () =>
   new Option(
     '--drop <name,…>',
-    'allow the release to lack these functions, workflows, entities or consumers',
+    'allow the release to lack these functions, workflows, entities, consumers or TYPE/COLLECTION',
   ).argParser(commaList)
 
 export function deployCommand(context: Context): Command {

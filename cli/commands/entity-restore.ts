@@ -21,6 +21,7 @@ import { dueTimersOption, warnOfConsumers } from '../restore/entities.js'
 
 interface RestoreFlags extends AppCommandOptions, Pick<RestoreRules, 'dueTimers'> {
   readonly revision?: number
+  readonly stateOnly: boolean
   readonly dryRun: boolean
 }
 
@@ -29,17 +30,21 @@ export function restoreEntityCommand(context: Context): Command {
     summary: 'undo the deletion of an entity, or return it to an earlier revision',
     details: `
 Adds a commit with the earlier state and timers, so the history is kept. No message is sent again.
-A host must be running. If the type's retention has passed, use "holdfast backup restore-data".`,
+A host must be running. If the type's retention has passed, use "holdfast backup restore-data".
+
+The rows of collections have no history. They come back with a deleted entity, but if they have changed
+since the revision, the command refuses.`,
     examples: ['holdfast entity restore table/t-17', 'holdfast entity restore table/t-17 --revision 4000 --dry-run'],
   })
     .addArgument(entityArgument())
     .option('--revision <n>', 'the revision to return to (default: the last before its deletion)', integer({ min: 1 }))
+    .option('--state-only', 'restore the state and timers, and leave the rows of collections as they are', false)
     .addOption(dueTimersOption())
     .option('--dry-run', 'print what would happen, and change nothing', false)
     .addOption(appOption())
     .action(({ type, id }: EntityName, flags: RestoreFlags) =>
       withCluster(context, flags, async (db) => {
-        const { revision, dueTimers, dryRun } = flags
+        const { revision, dueTimers, stateOnly, dryRun } = flags
         const { app: appName, shards } = (await findTypes(db, flags, 'entity', type))[0]!
         const tail = await readEarlierTail(
           db,
@@ -47,7 +52,8 @@ A host must be running. If the type's retention has passed, use "holdfast backup
           revision,
         )
         await warnOfConsumers(context.terminal, db, { app: appName, type })
-        const options = { overwrite: revision !== undefined, includeErased: false, dueTimers, dryRun }
+        const rows = stateOnly ? ('keep' as const) : undefined
+        const options = { overwrite: revision !== undefined, includeErased: false, dueTimers, dryRun, rows }
         const outcome = await withApp(db, appName, flags, (app) => entityRestorerOf(app)({ type, id }, tail, options))
         if (outcome.status === 'conflict')
           throw new HoldfastError('CONDITION_FAILED', `${type}/${id} was not restored: ${outcome.reason}`)

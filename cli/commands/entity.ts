@@ -229,14 +229,19 @@ function eraseHistoryCommand(context: Context): Command {
   return clusterCommand('erase-history', {
     summary: "permanently erase an entity's past events, replies and states",
     details: `
-The current state stays. After \`holdfast entity delete\`, this removes the entity altogether. It waits
-until the entity's messages are delivered and its consumers have read the history. A host must be running.`,
+The current state and rows stay. After \`holdfast entity delete\`, this removes the entity altogether. It
+waits until the entity's messages are delivered and its consumers have read the history. A host must be
+running.`,
     examples: ['holdfast entity erase-history table/t-17'],
   })
     .addArgument(entityArgument())
     .addOption(appOption())
     .action(async ({ type, id }: EntityName, options: AppCommandOptions) => {
-      await withAppOf(context, options, ['entity', type], (app) => app.eraseHistory(type, id))
+      const onProgress = (rows: number) => context.terminal.note(`${rows} rows of its collections so far\n`)
+      const { repairsUpToOf } = await import('../../src/app/runtime/host/app.js')
+      await withAppOf(context, options, ['entity', type], (app) =>
+        repairsUpToOf(app, { type, id }, undefined).eraseHistory(onProgress),
+      )
       await writeResult(context.terminal, options, {}, 'erased')
     })
 }

@@ -36,7 +36,9 @@ const REPAIRS = {
 
 export function indexCommand(context: Context): Command {
   const spec = {
-    details: 'An index is named TYPE/INDEX. Only "list" works without a running host.',
+    details: `
+An index is named TYPE/INDEX. A collection is read like an index whose first field is the entity's id,
+which --prefix must have. Only "list" works without a running host.`,
   }
   const repairs = [repairCommand(context, 'rebuild'), repairCommand(context, 'drop')]
   return commandGroup('index', spec, [listCommand(context), scanCommand(context), countCommand(context), ...repairs])
@@ -44,7 +46,7 @@ export function indexCommand(context: Context): Command {
 
 function listCommand(context: Context): Command {
   return clusterCommand('list', {
-    summary: 'list indexes, with the progress of their builds',
+    summary: 'list indexes and collections, with the progress of builds',
     examples: ['holdfast index list', 'holdfast index list auction'],
   })
     .argument('[type]', 'only indexes of this entity type')
@@ -52,9 +54,12 @@ function listCommand(context: Context): Command {
     .action((name: string | undefined, options: AppCommandOptions) =>
       withCluster(context, options, async (db) => {
         const indexes = []
+        const collections = []
         for (const stored of await findTypes(db, options, 'entity', name)) {
           const { app, type } = stored
           for (const status of await readIndexStatuses(db, stored)) indexes.push({ app, type, ...status })
+          for (const { name, key } of stored.collections ?? [])
+            collections.push({ app, type, name, on: ['$id', ...key], state: 'ready', isCollection: true })
         }
         const rows = indexes.map((each) => [
           each.app,
@@ -64,19 +69,24 @@ function listCommand(context: Context): Command {
           each.state,
           describeIndexState(each),
         ])
+        for (const { app, type, name, on, state } of collections)
+          rows.push([app, oneLine(`${type}/${name}`), oneLine(on.join()), '', state, 'a collection'])
         const causes = indexes.flatMap(({ type, name, blockedBy }) =>
           blockedBy.map(({ id, error }) => `${type}/${name} waits for the entity ${oneLine(id)}: ${oneLine(error)}\n`),
         )
         const text = table(['APP', 'INDEX', 'ON', 'INCLUDE', 'STATE', 'DETAILS'], rows) + causes.join('')
-        await writeResult(context.terminal, options, indexes, text)
+        await writeResult(context.terminal, options, [...indexes, ...collections], text)
       }),
     )
 }
 
 function scanCommand(context: Context): Command {
   const command = clusterCommand('scan', {
-    summary: 'print the rows of an index, one JSON object per line',
-    examples: [`holdfast index scan auction/ending --prefix '["acme","open"]' --limit 20`],
+    summary: 'print the rows of an index or collection, one JSON object per line',
+    examples: [
+      `holdfast index scan auction/ending --prefix '["acme","open"]' --limit 20`,
+      `holdfast index scan wallet/lines --prefix '["ann"]' --reverse`,
+    ],
     json: JSON_LINES,
   })
   return withBounds(command)
@@ -97,7 +107,7 @@ function scanCommand(context: Context): Command {
 
 function countCommand(context: Context): Command {
   const command = clusterCommand('count', {
-    summary: 'count the rows of an index',
+    summary: 'count the rows of an index or collection',
     examples: [`holdfast index count auction/ending --prefix '["acme"]'`],
   })
   return withBounds(command).action(async ({ type, id: name }: EntityName, options: BoundOptions) => {

@@ -3,6 +3,7 @@
  * stored data for the new code, so hosts check it as strictly as they do in production.
  */
 
+import { changedKeys, mergeCollections } from '../../src/app/model/entity/collections/registration.js'
 import { type EntityTypeRow, keys, shardNumber } from '../../src/app/model/entity/rows.js'
 import {
   type Backfill,
@@ -112,18 +113,19 @@ async function readChange(
   const next = { ...declared, shards: row.shards }
   const previous = running ?? row
   // The user's own migration must work as it will in production.
-  if (next.migrations?.some((version) => version >= row.schemaVersion)) return null
+  const keyChanges = changedKeys(row, next)
+  if (keyChanges.length === 0 && next.migrations?.some((version) => version >= row.schemaVersion)) return null
 
   const fields = compareFields(next, previous, row)
   const isLowered = next.schemaVersion < Math.max(row.schemaVersion, previous.schemaVersion)
-  const problems = [...fieldProblems(fields), ...liveProblems(next, previous)]
+  const problems = [...fieldProblems(fields), ...liveProblems(next, previous), ...keyChanges]
   const isChanged = isLowered || problems.length + fields.added.length + newMembers(next, row).length > 0
   if (!isChanged) return null
 
   const hasData = await hasEntities(deployment, { app, type: next.type, shards: row.shards })
   const isUnreadable = isLowered && (await hasNewerEntity(deployment, next))
   if (isUnreadable) problems.push(`version ${next.schemaVersion} cannot read what a higher version has stored`)
-  const canKeep = !isUnreadable && liveProblems(next, previous).length === 0
+  const canKeep = !isUnreadable && liveProblems(next, previous).length + keyChanges.length === 0
   return { next, row, rowVersion: entry.version, fields, hasData, problems: hasData ? problems : [], canKeep }
 }
 
@@ -173,6 +175,8 @@ async function updateRegistration({ db, app }: DeployContext, change: TypeChange
     members: [...new Set([...row.members, ...next.members])],
     fields: mergeFields(row.fields ?? [], next.fields ?? []),
     backfills: [...(row.backfills ?? []), ...backfillsOf(change)],
+    // The release's keys win. If one has changed, the entities are deleted with their rows.
+    ...(row.collections && { collections: mergeCollections(next, row) }),
   }
   const put = keys.entityTypes(app, next.type)
   await db.batch([{ put, value, codec: 'msgpack', ifVersion: change.rowVersion }, registryChange(app)])

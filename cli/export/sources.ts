@@ -29,6 +29,7 @@ import { APP_KEY_TAG } from '../../src/common/base/app-keys.js'
 import { formatArgument, notFound } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { selectApps } from '../admin/apps.js'
+import { collectionLines } from './collections.js'
 import { entityLines } from './entities.js'
 import { migratingDefinition } from './migrations.js'
 import { RunExporter } from './runs.js'
@@ -64,11 +65,15 @@ export async function findSources(
   for (const name of tables ?? (await tableNames(snapshot))) {
     if ((await snapshot.getEntry([TABLE_KEY_TAG, name, 'schema'])) === undefined)
       throw notFound('the table', name, 'one that its migrate() has created; choose tables with --tables')
-    sources.push({ name, sections: ['tables'], shards: [tableLines(snapshot, name)] })
+    sources.push({ name: checkedName(name), sections: ['tables'], shards: [tableLines(snapshot, name)] })
   }
-  // These names become paths, and come from rows that an app's code can write.
-  for (const { name } of sources) expectName('the stored name of a type or table', name)
   return sources
+}
+
+/** These names become paths, and come from rows that an app's code can write. */
+function checkedName(name: string): string {
+  expectName('the stored name of a type or table', name)
+  return name
 }
 
 async function appSources(db: Holdfast, snapshot: Snapshot, selection: ExportSelection): Promise<ExportSource[]> {
@@ -107,7 +112,12 @@ async function appSources(db: Holdfast, snapshot: Snapshot, selection: ExportSel
     names.push(name)
     if (types !== undefined && !types.includes(name)) continue
     const { read, ...source } = exportOf(name, value)
-    sources.push({ name, ...source, shards: shardsOf({ app, type: name, shards: value.shards }).map(read) })
+    const stored = { app, type: checkedName(name), shards: value.shards }
+    sources.push({ name, ...source, shards: shardsOf(stored).map(read) })
+    for (const collection of value.collections ?? []) {
+      const lines = collectionLines(snapshot, stored, checkedName(collection.name))
+      sources.push({ name: `${name}.${collection.name}`, sections: ['rows'], shards: [lines] })
+    }
   }
   const unknown = types?.find((name) => !names.includes(name))
   if (unknown !== undefined) throw notFound('the type', unknown, names.join(', ') || 'one that a host has run')

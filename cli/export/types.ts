@@ -1,7 +1,7 @@
 import type { EntityDefinition } from '../../src/app/model/entity/definition.js'
 
 /** A folder of an export. It has a file for each entity type, workflow, consumer or table that has such lines. */
-export type Section = 'states' | 'events' | 'live' | 'runs' | 'steps' | 'consumers' | 'tables'
+export type Section = 'states' | 'events' | 'live' | 'rows' | 'runs' | 'steps' | 'consumers' | 'tables'
 
 export type ExportLine = readonly [section: Section, record: unknown]
 
@@ -16,13 +16,13 @@ export interface ExportSelection {
   readonly definitions?: ReadonlyMap<string, EntityDefinition> | undefined
 }
 
-/** An entity type, workflow, consumer or table. */
+/** An entity type, collection, workflow, consumer or table. */
 export interface ExportSource {
   readonly name: string
   /** For an entity type, the version that its states should have. */
   readonly latestVersion?: number
   /** The sections in which it gets a file even if it has no lines. */
   readonly sections: readonly Section[]
-  /** Its shards, each of which is read only once it is iterated. A table has one. */
+  /** Its shards, each of which is read only once it is iterated. A table or collection has one. */
   readonly shards: readonly AsyncIterable<ExportLine>[]
 }

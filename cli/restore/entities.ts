@@ -1,5 +1,8 @@
 import { Option } from 'commander'
 import type { App } from '../../src/app/index.js'
+import { rowSpan } from '../../src/app/model/entity/collections/as-index.js'
+import { type Positions, parseRowKey, positionsAfter, rowsKey } from '../../src/app/model/entity/collections/rows.js'
+import type { LogTail } from '../../src/app/model/entity/log/log-tail.js'
 import {
   type EntityKey,
   type EntityTypeRow,
@@ -10,6 +13,7 @@ import {
 } from '../../src/app/model/entity/rows.js'
 import { decode } from '../../src/app/model/entity/values/values.js'
 import { entityExists, type LogRow, logRowOf, tailOfRows } from '../../src/app/runtime/base/log.js'
+import type { CopiedRow } from '../../src/app/runtime/base/messages.js'
 import { hasShape, isEntityTypeRow } from '../../src/app/runtime/base/row-shapes.js'
 import { entityRestorerOf } from '../../src/app/runtime/host/app.js'
 import { expectKnownFormatRow } from '../../src/app/runtime/routing/app-format.js'
@@ -60,37 +64,74 @@ export function registryKeysOf({ app, type }: EntityPrefix): [registration: Key,
 /** Returns the span of the selected logs in each shard. The extract must have the rows of `registryKeysOf`. */
 export async function logSpansOf(extract: BackupExtract, selected: EntityPrefix): Promise<KeySpan[]> {
   const { app, type, idPrefix } = selected
+  const { shards = 0 } = (await savedRegistration(extract, selected)) ?? {}
+  // Without its terminator, an encoded string is a prefix of all longer ones.
+  return Array.from({ length: shards }, (_, number) =>
+    spanOfText(encodeKey(keys.entity({ shard: { app, type, number }, id: idPrefix })).slice(0, -1)),
+  )
+}
+
+/** Returns the spans of the selected entities' rows. The extract must have their logs, which name the collections. */
+export async function rowSpansOf(extract: BackupExtract, selected: EntityPrefix): Promise<KeySpan[]> {
+  if ((await savedRegistration(extract, selected))?.collections === undefined) return []
+  const names = new Set<string>()
+  for await (const { tail } of savedEntities(extract, selected))
+    for (const name of Object.keys(positionsAfter(tail))) names.add(name)
+  // Here the terminator of the nested tuple goes too.
+  return [...names].map((name) => spanOfText(encodeKey(rowsKey(selected, name, selected.idPrefix)).slice(0, -2)))
+}
+
+/** No UTF-8 text has the byte 0xff. */
+function spanOfText(start: string): KeySpan {
+  return { start: start as Key, end: `${start}\xff` as Key }
+}
+
+/** Returns null unless the backup has an entity type of that name. */
+async function savedRegistration(extract: BackupExtract, selected: EntityPrefix): Promise<EntityTypeRow | null> {
+  const { app, type } = selected
   const [registrationKey, formatKey] = registryKeysOf(selected)
   const [registration, format] = await Promise.all([extract.get(registrationKey), extract.get(formatKey)])
   if (format !== null) expectKnownFormatRow(app, decode(format.value))
-  if (registration === null) return []
+  if (registration === null) return null
   const row = decode<EntityTypeRow>(registration.value)
   if (!hasShape(row, isEntityTypeRow))
     throw new HoldfastError('DATA_LOSS', `the backup has a malformed row for the type ${type}; pass an earlier --at`)
-  const { category, shards } = row
-  if (category !== 'entity') return []
-  return Array.from({ length: shards }, (_, shard) => {
-    // Without its terminator, an encoded string is a prefix of all longer ones. No UTF-8 text has the byte 0xff.
-    const start = encodeKey(keys.entity({ shard: { app, type, number: shard }, id: idPrefix })).slice(0, -1)
-    return { start: start as Key, end: `${start}\xff` as Key }
-  })
+  return row.category === 'entity' ? row : null
 }
 
-/** Yields the selected entities that existed at the time of the backup. */
+/** Yields the selected entities that existed at the time of the backup. The extract must have `rowSpansOf`. */
 export async function* entityItems(
   app: App,
   extract: BackupExtract,
   selected: EntityPrefix,
 ): AsyncGenerator<RestoreItem> {
-  const { type } = selected
-  for (const [shard, span] of (await logSpansOf(extract, selected)).entries()) {
+  const { collections = [] } = (await savedRegistration(extract, selected)) ?? {}
+  for await (const { key, tail } of savedEntities(extract, selected)) {
+    const address = { type: selected.type, id: key.id }
+    const positions = positionsAfter(tail)
+    const rows = { collections, read: () => savedRows(extract, key, positions) }
+    yield { name: entityName(key), restore: (options) => entityRestorerOf(app)(address, tail, { ...options, rows }) }
+  }
+}
+
+async function* savedEntities(
+  extract: BackupExtract,
+  selected: EntityPrefix,
+): AsyncGenerator<{ key: EntityKey; tail: LogTail }> {
+  const { app, type } = selected
+  for (const [number, span] of (await logSpansOf(extract, selected)).entries()) {
     for await (const id of idsIn(extract, span)) {
-      const key: EntityKey = { shard: { app: selected.app, type, number: shard }, id }
+      const key: EntityKey = { shard: { app, type, number }, id }
       const { tail } = await tailOfRows(key, logRows(extract, key))
-      if (!entityExists(tail)) continue
-      yield { name: entityName(key), restore: (options) => entityRestorerOf(app)({ type, id }, tail!, options) }
+      if (entityExists(tail)) yield { key, tail: tail! }
     }
   }
+}
+
+async function* savedRows(extract: BackupExtract, entity: EntityKey, positions: Positions): AsyncGenerator<CopiedRow> {
+  for (const [name, [generation]] of Object.entries(positions))
+    for await (const { key, value } of extract.scan(rowSpan(entity, name, generation, [])))
+      yield [name, parseRowKey(decodeKey(key)).values, value]
 }
 
 async function* idsIn(extract: BackupExtract, span: KeySpan): AsyncGenerator<string> {

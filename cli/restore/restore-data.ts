@@ -5,7 +5,7 @@ import { keySpan } from '../../src/common/base/span.js'
 import type { BackupExtract } from '../../src/server/backup/extract.js'
 import { type AppCommandOptions, findTypes, withApp } from '../admin/apps.js'
 import type { Terminal } from '../output/terminal.js'
-import { entityItems, logSpansOf, registryKeysOf, warnOfConsumers } from './entities.js'
+import { entityItems, logSpansOf, registryKeysOf, rowSpansOf, warnOfConsumers } from './entities.js'
 import { KeyRestorer } from './keys.js'
 import { protectLongerNames } from './longer-names.js'
 import type { Selectors } from './selectors.js'
@@ -63,6 +63,8 @@ export async function restoreData(restore: DataRestore): Promise<void> {
   await extract.load([...selectors.keys.map(({ span }) => span), ...entities.flatMap(registryKeysOf).map(keySpan)])
   const logSpans = await Promise.all(entities.map((each) => logSpansOf(extract, each)))
   await extract.load(logSpans.flat())
+  const rowSpans = await Promise.all(entities.map((each) => rowSpansOf(extract, each)))
+  await extract.load(rowSpans.flat())
   for (const { span } of selectors.keys) await keys.loadUploads(span)
 
   const ofKeys = selectors.keys.map((each) => ({ ...each, items: () => keys.items(each.span) }))

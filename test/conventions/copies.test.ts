@@ -61,6 +61,7 @@ const UNBRANDED_CLASSES = {
     'BatchEffects',
     'CommittedResult',
     'DraftArray',
+    'EarlyRowsError',
     'FencedError',
     'HostLink',
     'HttpError',

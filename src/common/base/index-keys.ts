@@ -115,7 +115,7 @@ function isDate(value: unknown): value is Date {
   return typeof value === 'object' && Object.prototype.toString.call(value) === '[object Date]'
 }
 
-function isKeyElement(value: unknown): value is TupleElement {
+export function isKeyElement(value: unknown): value is TupleElement {
   try {
     encodeTuple([value as TupleElement])
     return value !== null

@@ -1,4 +1,5 @@
 import { partitionBounds } from '../../app/model/consumer/consumer.js'
+import { changedKeyProblem, collectionsOnlyIn } from '../../app/model/entity/collections/registration.js'
 import type { EntityTypeRow } from '../../app/model/entity/rows.js'
 import { LIMITER } from '../../app/model/limit/protocol.js'
 import { SCHEDULER } from '../../app/model/schedule/scheduler.js'
@@ -35,13 +36,34 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
     const highest = running !== undefined && seenVersion === activatedVersion ? running.schemaVersion : seenVersion
     return (
       layoutProblem(next, known[0] ?? next) ??
+      keyProblem(next, known, options) ??
       partitionProblem(next, manifest, registered) ??
       versionProblem(next, known, highest, options) ??
       removalProblem(next, running, options) ??
       []
     )
   })
-  return [...omissionProblems(omitted), ...changed, ...memoryProblems(manifest, baseline)]
+  return [
+    ...omissionProblems(omitted),
+    ...omittedCollectionProblems(manifest, baseline, options),
+    ...changed,
+    ...memoryProblems(manifest, baseline),
+  ]
+}
+
+function omittedCollectionProblems({ types }: Manifest, baseline: Baseline, { drop = [] }: DeployOptions): string[] {
+  if (drop === 'any') return []
+  const { active, registered } = baseline
+  const names = types
+    .flatMap((next) => {
+      const earlier = active ? active.types.find(({ type }) => type === next.type) : registered.get(next.type)
+      return collectionsOnlyIn(earlier ?? {}, next).map(({ name }) => `${next.type}/${name}`)
+    })
+    .filter((name) => !drop.includes(name))
+  if (names.length === 0) return []
+  return [
+    `it lacks the collection ${names.join(', ')}, whose rows its handlers could neither read nor delete; to confirm, pass --drop ${names.join()}`,
+  ]
 }
 
 function memoryProblems({ settings: { memoryMb } }: Manifest, { runners }: Baseline): string[] {
@@ -83,6 +105,11 @@ function partitionProblem(next: ManifestType, { types }: Manifest, registered: B
   const { min, max } = partitionBounds(source)
   if (next.shards >= min && next.shards <= max) return null
   return `${next.type} has ${next.shards} partitions, but the shards of ${next.source} allow ${min} to ${max}; change partitions`
+}
+
+function keyProblem(next: ManifestType, known: readonly EntityTypeRow[], options: DeployOptions): string | null {
+  if (options.adaptEntities !== undefined) return null
+  return changedKeyProblem(next.type, { collections: known.flatMap(({ collections = [] }) => collections) }, next)
 }
 
 function removalProblem(next: ManifestType, running: ManifestType | undefined, options: DeployOptions): string | null {

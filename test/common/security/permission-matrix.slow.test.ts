@@ -212,6 +212,7 @@ function hostRows(): Row[] {
         { image: args, overwrite: false, includeErased: false, dueTimers: 'refuse', dryRun: true },
       ],
     ],
+    copyRows: [['copy rows for a restore', 'repair', { generation: 1, rows: args }]],
     resend: [['resend a dead letter', 'repair', { revision: 1, position: 0 }]],
     discard: [['discard a dead letter', 'repair', { revision: 1, position: 0 }]],
     discardMessages: [['discard waiting messages', 'repair', { receiverType: 'a', receiverId: null, revision: 1 }]],

@@ -7,6 +7,7 @@ import {
   ONE_OPTIONS_OBJECT,
 } from '../../../common/base/arguments.js'
 import { durationMs, timeoutMs } from '../../../common/base/duration.js'
+import { HoldfastError } from '../../../common/base/errors.js'
 import { definitionOf, type EntityDefinition, type Handler, retentionMs } from '../entity/definition.js'
 import { type EntityKey, shardNumber } from '../entity/rows.js'
 import { partitionDefinition } from './partition.js'
@@ -99,6 +100,11 @@ export function consumer<E>(
     throw invalidArgument('source', source.type, `an entity type, not a ${source.category}`)
   if (!['earliest', 'now', 'state'].includes(from)) throw invalidArgument('from', from, "'earliest', 'now' or 'state'")
   if (from === 'state' && !withState) throw invalidArgument('withState', withState, "true, given from: 'state'")
+  if (withState && source.collections.length > 0) {
+    const option = from === 'state' ? "from: 'state'" : 'withState'
+    const problem = `the consumer ${name} cannot have ${option}, because ${source.type} has collections, whose changes it would miss`
+    throw new HoldfastError('INVALID_ARGUMENT', `${problem}; emit an event for each change, and consume those`)
+  }
   // If the source leaves its shards open, only the store knows their number. A host checks again with that.
   if (!source.hasDefaultShards) expectPartitions(partitions, source)
   else if (partitions > PARTITIONS_MAX) throw invalidArgument('partitions', partitions, `at most ${PARTITIONS_MAX}`)

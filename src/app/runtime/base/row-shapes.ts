@@ -70,6 +70,7 @@ export const ENTITY_TYPE_FIELDS = {
   shards: countUpTo(SHARDS_MAX),
   schemaVersion: isCount,
   members: isStrings,
+  collections: optional(listOf(withFields({ name: isString, key: isStrings }))),
 }
 export const isEntityTypeRow = withFields(ENTITY_TYPE_FIELDS)
 

@@ -7,20 +7,39 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { LogTail } from '../../model/entity/log/log-tail.js'
 import { shardNumber } from '../../model/entity/rows.js'
 import { readTail } from '../base/log.js'
-import type { EntityAddress, ErasureRequest, Obstacle } from '../base/messages.js'
+import type { EntityAddress, ErasureProgress, ErasureRequest, Obstacle, QueueCursor } from '../base/messages.js'
 import { type AppContext, requestRepair, requireEntityType } from './built-in.js'
 
 const POLL_BACKOFF = { initialMs: 20, maxMs: 500 }
 
-/** `shown` is the last revision that the caller has seen, by default the current one. */
-export async function eraseHistory(context: AppContext, { type, id }: EntityAddress, shown?: number): Promise<void> {
+interface EraseOptions {
+  /** The last revision that the caller has seen, by default the current one. */
+  readonly shown?: number | undefined
+  /** Gets the number of rows dealt with so far, if an entity has more than one request can handle. */
+  readonly onProgress?: ((rows: number) => void) | undefined
+}
+
+export async function eraseHistory(
+  context: AppContext,
+  { type, id }: EntityAddress,
+  { shown, onProgress }: EraseOptions = {},
+): Promise<void> {
   const { app, shards } = await requireEntityType(context, 'entity', type)
   const { tail } = await readTail(context.db, { shard: { app, type, number: shardNumber(id, shards) }, id })
   expectEntityOfRevision({ type, id }, tail, shown)
   const request = { op: 'eraseHistory', type, id, revision: shown ?? tail?.revision ?? 0 } as const
-  await untilUnobstructed(context, `the history of ${type}/${id} was not erased`, () =>
-    requestErasure(context, request),
-  )
+  let rows = 0
+  let cursor: QueueCursor | undefined
+  // The timeout applies to each request, so that any number of rows can be erased.
+  await untilUnobstructed(context, `the history of ${type}/${id} was not erased`, async () => {
+    for (;;) {
+      const reply = await requestErasure<ErasureProgress>(context, { ...request, ...(cursor && { cursor }) })
+      if (reply === null || typeof reply === 'string') return reply
+      rows += reply.rows
+      cursor = reply.cursor ?? cursor
+      onProgress?.(rows)
+    }
+  })
   await passTombstones(context)
 }
 
@@ -35,9 +54,12 @@ export function expectEntityOfRevision(
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; check that the action still applies`)
 }
 
-export async function requestErasure(context: AppContext, request: ErasureRequest): Promise<Obstacle | null> {
+export async function requestErasure<Progress = never>(
+  context: AppContext,
+  request: ErasureRequest,
+): Promise<Obstacle | Progress | null> {
   const doubt = `${request.type}/${request.id} may be partly erased, so repeat the call`
-  return (await requestRepair(context, request, doubt)) as Obstacle | null
+  return (await requestRepair(context, request, doubt)) as Obstacle | Progress | null
 }
 
 /** Repeats an attempt while it meets an obstacle, for the app's timeout. Most obstacles are gone within a moment. */

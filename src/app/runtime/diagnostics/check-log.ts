@@ -1,4 +1,5 @@
 import { messageOf } from '../../model/entity/calls/outcome.js'
+import { NO_POSITIONS, type Positions, positionsAfter } from '../../model/entity/collections/rows.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { appLimits } from '../../model/entity/limits.js'
 import type { Commit } from '../../model/entity/log/commit.js'
@@ -61,6 +62,11 @@ export class LogCheck {
   /** Whether the entity exists according to the rows added so far. */
   get exists(): boolean {
     return this.#snapshot?.createdRevision !== null
+  }
+
+  /** Where its collections stand according to the rows added so far. */
+  get positions(): Positions {
+    return this.#snapshot === null ? NO_POSITIONS : positionsAfter({ snapshot: this.#snapshot, commits: this.#commits })
   }
 
   /** Adds a snapshot. It must be added just before the commit with the same revision. */

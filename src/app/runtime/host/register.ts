@@ -17,6 +17,7 @@ import {
   isConsumer,
 } from '../../model/consumer/consumer.js'
 import { earlierHoldOf } from '../../model/consumer/retention-hold.js'
+import { changedKeyProblem } from '../../model/entity/collections/registration.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
 import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
@@ -48,8 +49,8 @@ type RegistrationPorts = Pick<AppPorts, 'db' | 'logger' | 'random' | 'generation
  * Returns the definition to host, completed with what only the store knows: a workflow's secret salt, the backfills, and
  * the number of shards if the code leaves it open.
  *
- * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
- * or if its entities lack a state field that was added without a new version and a migration.
+ * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source, shard count or
+ * key of a collection, or if its entities lack a state field that was added without a new version and a migration.
  */
 export async function registerEntityType(
   ports: RegistrationPorts,
@@ -79,6 +80,8 @@ export async function registerEntityType(
     const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   }
+  const changedKey = changedKeyProblem(type, stored, current)
+  if (changedKey !== null) throw new HoldfastError('FAILED_PRECONDITION', changedKey)
   const isSameVersion = stored.schemaVersion === schemaVersion
   const added = newMembers(current, stored)
   // A new event or timer leaves the stored states valid, and matters only while older hosts are running.
@@ -121,8 +124,12 @@ export async function registerEntityType(
   const hasNewMigration =
     migrations.length > (stored.migrations?.length ?? 0) || liveMigrations.length > (stored.liveMigrations?.length ?? 0)
   if (!replacesRow && !hasNewMigration) return hosted
+  // `registerCollections` adds those of this code.
+  const { collections: _, ...withoutCollections } = current
+  const collections = entry?.value.collections
   const row: EntityTypeRow = {
-    ...(replacesRow ? current : stored),
+    ...(replacesRow ? withoutCollections : stored),
+    ...(collections && { collections }),
     ...(backfills && { backfills }),
     ...(liveMigrations.length > 0 && { liveMigrations }),
     ...(migrations.length > 0 && { migrations }),
@@ -237,6 +244,7 @@ export async function withScheduler(
 export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
   const { category, shards, schemaVersion } = definition
   const migrations = [...definition.migrations.keys()].map(Number)
+  const collections = definition.collections.map(({ name, key }) => ({ name, key }))
   const source = isConsumer(definition) && {
     source: definition.source.type,
     retentionHoldMs: definition.retentionHoldMs,
@@ -248,6 +256,7 @@ export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
     schemaVersion,
     ...(category === 'entity' ? membersOf(definition) : { members: [] }),
     ...(migrations.length > 0 && { migrations }),
+    ...(collections.length > 0 && { collections }),
   }
 }
 

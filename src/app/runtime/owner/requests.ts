@@ -20,7 +20,6 @@ import { repairDeadLetter } from './repairs/dead-letters.js'
 import { deleteEntity } from './repairs/delete.js'
 import { discardMessages } from './repairs/discard-messages.js'
 import { rebuildEntity } from './repairs/rebuild.js'
-import { restoreEntity } from './repairs/restore.js'
 import { resumeEntity } from './repairs/resume.js'
 import { scheduleRequest } from './schedule-request.js'
 
@@ -57,16 +56,16 @@ export function serveRequest(
       return deleteEntity(activation, request.revision, respond)
     case 'rebuild':
       return rebuildEntity(activation, request, respond)
-    case 'restore':
-      return restoreEntity(activation, request, respond)
     case 'discardMessages':
       return discardMessages(activation, request, respond)
     case 'resend':
     case 'discard':
       return repairDeadLetter(activation, request, respond)
+    case 'restore':
+    case 'copyRows':
     case 'eraseHistory':
     case 'deleteRun':
-      return shard.serveErasure(request, respond)
+      return shard.serveExclusively(request, respond)
     case 'index':
       return respond(unavailable('an index is not served by the owner of a shard'))
     default:

@@ -87,7 +87,7 @@ export async function joinFormat(ports: HostAccess, app: string, incarnation: Ap
 }
 
 async function storeFirstFormat(db: Holdfast, app: string, incarnation: AppIncarnation): Promise<void> {
-  const number = (await readHome(db, app)).home?.format ?? FIRST_APP_FORMAT
+  const number = await readFirstFormat(db, app)
   try {
     const put = { put: keys.format(app), value: number, codec: 'msgpack', ifAbsent: true } as const
     await db.batch([incarnation.check, put, registryChange(app)])
@@ -96,6 +96,16 @@ async function storeFirstFormat(db: Holdfast, app: string, incarnation: AppIncar
     // Either the app was deleted, and this throws, or another host was faster.
     await incarnation.expectCurrent()
   }
+}
+
+async function readFirstFormat(db: Holdfast, app: string): Promise<number> {
+  return (await readHome(db, app)).home?.format ?? FIRST_APP_FORMAT
+}
+
+/** Returns the app's format, or the one that its first host will store. */
+export async function readEffectiveFormat(db: Holdfast, app: string): Promise<number> {
+  const stored = await readFormat(db, app)
+  return stored === NO_FORMAT ? readFirstFormat(db, app) : stored.number
 }
 
 async function tryRaiseToOldestHosted({ db, clock }: HostAccess, app: string): Promise<void> {

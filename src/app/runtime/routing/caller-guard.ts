@@ -197,6 +197,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'resume':
     case 'rebuild':
     case 'restore':
+    case 'copyRows':
     case 'delete':
     case 'deleteRun':
     case 'eraseHistory':

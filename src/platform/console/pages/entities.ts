@@ -12,6 +12,7 @@ import { type Html, html } from '../html.js'
 import { buttonLink, count, dim, link, PATHS, type Page, type Params, table, time, urlOf } from '../layout.js'
 import { entityLink, problemBadges, problemList, problemsOfType } from '../problems.js'
 import { type ConsoleRequest, ENTITY_CATEGORIES, entityKeyOf, firstPage } from '../request.js'
+import { collectionsSection } from './collections.js'
 import { indexesSection } from './indexes.js'
 
 /** The lists of entities that have a problem, by the value of the parameter `only`. */
@@ -93,7 +94,7 @@ export async function entitiesPage(request: ConsoleRequest): Promise<Page> {
     tools: request.may('call', stored) && buttonLink(PATHS.call, { app, type }, 'Call a command', 'primary'),
     body: [
       problemList(problemsOfType(problems, stored)),
-      indexes && [indexes, html`<h2>Entities</h2>`],
+      (indexes || stored.collections !== undefined) && [indexes, collectionsSection(stored), html`<h2>Entities</h2>`],
       search(PATHS.entity, { app, type }, field('ID', 'id', ''), 'Open'),
       table(['ID'], ids),
       last && html`<p>${link(PATHS.entities, { app, type, after: last }, 'More entities')}</p>`,

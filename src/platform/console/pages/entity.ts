@@ -44,6 +44,7 @@ import {
 } from '../layout.js'
 import { abridged } from '../long-texts.js'
 import { type ConsoleRequest, firstPage, PAGE_ROWS } from '../request.js'
+import { collectionsSection } from './collections.js'
 import { discardForm, readSuspendedSince } from './entities.js'
 
 const LINE_LENGTH_MAX = 300
@@ -99,6 +100,7 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
     html`<h2>State at revision ${count(revision)} of ${count(last)}</h2>`,
     search(PATHS.entity, params, revisionControls, 'Show'),
     html`<div class="card" id="state">${state.content}</div>`,
+    collectionsSection(await request.storedType('entity'), key.id),
     section('Pending timers and messages', pendingTable(pending, failures)),
     section('History', [
       historyTable(params, history.rows),

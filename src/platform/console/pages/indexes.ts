@@ -1,5 +1,6 @@
 /** The indexes of an entity type, and their rows. They are read from the store, so the app may be asleep. */
 
+import { findCollection } from '../../../app/model/entity/collections/registration.js'
 import type { IndexStatus } from '../../../app/model/index-types.js'
 import { currentIndexVersion, readIndexPage } from '../../../app/runtime/storage/indexes/read.js'
 import { describeIndexState, readIndexStatuses } from '../../../app/runtime/storage/indexes/status.js'
@@ -9,6 +10,7 @@ import { action, field, search } from '../form-controls.js'
 import { type Content, html } from '../html.js'
 import { badge, facts, link, note, PATHS, type Page, section, table, urlOf, value } from '../layout.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
+import { collectionPage } from './collections.js'
 
 export async function indexesSection(request: ConsoleRequest, stored: StoredEntityType): Promise<Content> {
   const { app, type } = stored
@@ -24,6 +26,12 @@ export async function indexesSection(request: ConsoleRequest, stored: StoredEnti
 export async function indexPage(request: ConsoleRequest): Promise<Page> {
   const stored = await request.storedType('entity')
   const { app, type } = stored
+  const collection = findCollection(stored, request.text('name'))
+  // An index can have the name of a collection that was removed, but is never opened for one entity.
+  const isIndex = async () =>
+    (await readIndexStatuses(request.db, stored)).some(({ name }) => name === collection?.name)
+  if (collection !== undefined && (request.optional('id') !== undefined || !(await isIndex())))
+    return collectionPage(request, stored, collection)
   const status = await findIndex(request, stored)
   const { name, on, include, state, blockedBy } = status
   const confirmation = { isIrreversible: true, warning: 'Reads fail until it is built again' } as const

@@ -3,6 +3,7 @@ import { DEFINITION_OPTION_TYPES } from '../../../app/model/entity/definition.js
 import { appLimits } from '../../../app/model/entity/limits.js'
 import { inCleanContext } from '../../../app/process/async-context.js'
 import { HostScheduler } from '../../../app/runtime/base/host-scheduler.js'
+import type { EntityAddress } from '../../../app/runtime/base/messages.js'
 import { OperationStats } from '../../../app/runtime/base/operations.js'
 import type { AppPorts } from '../../../app/runtime/base/ports.js'
 import { retryTransient } from '../../../app/runtime/base/timing.js'
@@ -13,6 +14,7 @@ import {
   openApp,
   readOperationsOf,
   registryOf,
+  repairsUpToOf,
   viewPollerOf,
 } from '../../../app/runtime/host/app.js'
 import { HoldfastClient } from '../../../client/holdfast.js'
@@ -79,6 +81,10 @@ export class SimHost implements SimulatedHost {
 
   get entityRestorer(): ReturnType<typeof entityRestorerOf> {
     return entityRestorerOf(this.#app)
+  }
+
+  repairsUpTo(address: EntityAddress, revision: number | undefined): ReturnType<typeof repairsUpToOf> {
+    return repairsUpToOf(this.#app, address, revision)
   }
 
   get directory(): ReturnType<typeof registryOf> {

@@ -1,0 +1,41 @@
+/**
+ * A type's registration lists every collection that any host has declared. None is ever removed, because its rows stay
+ * for a rollback, and must still be exported, checked and purged.
+ */
+import type { EntityTypeRow } from '../rows.js'
+
+export interface RegisteredCollection {
+  readonly name: string
+  readonly key: readonly string[]
+}
+
+type WithCollections = Pick<EntityTypeRow, 'collections'>
+
+/** Returns the collections of `earlier`, followed by the new ones of `next`. */
+export function mergeCollections(earlier: WithCollections, next: WithCollections): RegisteredCollection[] {
+  return [...(earlier.collections ?? []), ...collectionsOnlyIn(next, earlier)]
+}
+
+export function collectionsOnlyIn(row: WithCollections, other: WithCollections): RegisteredCollection[] {
+  return row.collections?.filter(({ name }) => findCollection(other, name) === undefined) ?? []
+}
+
+export function findCollection({ collections }: WithCollections, name: string): RegisteredCollection | undefined {
+  return collections?.find((each) => each.name === name)
+}
+
+/** Describes each collection that `next` declares with another key than `earlier`. Its stored rows would not be found. */
+export function changedKeys(earlier: WithCollections, next: WithCollections): string[] {
+  return (next.collections ?? []).flatMap(({ name, key }) => {
+    const [before, after] = [findCollection(earlier, name)?.key ?? key, key].map((each) => JSON.stringify(each))
+    return before === after ? [] : [`the key of the collection ${name} has changed from ${before} to ${after}`]
+  })
+}
+
+/** Returns why code with a changed key is refused, or null if it has none. */
+export function changedKeyProblem(type: string, earlier: WithCollections, next: WithCollections): string | null {
+  const changes = changedKeys(earlier, next)
+  if (changes.length === 0) return null
+  const advice = 'keep the key, or declare a collection with another name, and copy the rows to it'
+  return `in ${type}, ${changes.join(', and ')}, so stored rows would not be found; ${advice}`
+}
