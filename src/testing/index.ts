@@ -34,5 +34,5 @@ export type { FaultTarget, PartitionShape } from './simulator/plans/fault-plan.j
 export { SeededRandom } from './simulator/world/random.js'
 export { RealTimeError } from './simulator/world/timer-guard.js'
 export type { VirtualClock } from './simulator/world/virtual-clock.js'
-export { type TestCommands, type TestEntity, testEntity } from './test-entity.js'
+export { type TestCommands, type TestEntity, type TestEntityOptions, testEntity } from './test-entity.js'
 export type { TestLive } from './test-live.js'

@@ -21,6 +21,7 @@ import { healthyLink } from './simulator/world/network.js'
 import { SeededRandom } from './simulator/world/random.js'
 import { inVirtualTime, isInVirtualTime, withoutRealTimers } from './simulator/world/timer-guard.js'
 import { type VirtualClock, virtualClockOf } from './simulator/world/virtual-clock.js'
+import { startTimeOf } from './start-time.js'
 import { describeStuckRuns } from './stuck-runs.js'
 
 /** The options of {@link simulate}. */
@@ -32,6 +33,11 @@ export interface SimulateOptions {
    * @defaultValue 3
    */
   readonly nodes?: number
+  /**
+   * The time at which the clocks start: a Date, or milliseconds since the Unix epoch, from 2002 to 2099.
+   * @defaultValue 2027-01-15T08:00:00Z
+   */
+  readonly startAt?: Date | number | undefined
   /**
    * Faults that occur in addition to those that you inject. `'random'` adds crashes, partitions, pauses, disk faults
    * and clock faults of nodes and hosts, chosen by the seed. An array schedules faults of your choice.
@@ -181,6 +187,7 @@ export function simulate(options: SimulateOptions): SimulatedCluster {
 const expected = {
   seed: 'a string or a number',
   nodes: 'a positive integer or undefined',
+  startAt: 'a number or a Date or undefined',
   faults: 'a string or an object or undefined',
   faultDuration: 'a duration or undefined',
   keepEvents: 'a number or undefined',
@@ -247,6 +254,7 @@ class SimulatedClusterImpl implements SimulatedCluster {
       syncMsMax,
       clockOffsetsMs,
       keepEvents,
+      startAtMs: startTimeOf(options.startAt),
       limits: USER_LIMITS,
       logger: fromLeveledLogger(options.logger),
     })

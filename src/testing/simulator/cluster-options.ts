@@ -25,6 +25,8 @@ export interface SimClusterOptions {
   readonly quality?: LinkQuality
   /** Maximum duration of a WAL sync. Default 1 ms. */
   readonly syncMsMax?: number
+  /** What the wall clocks show at first, in milliseconds since the Unix epoch. Default `EPOCH_MS`. */
+  readonly startAtMs?: number
   /** Offset of each node's wall clock. Default 0. */
   readonly clockOffsetsMs?: readonly number[]
   /** Limits of nodes and clients that differ from `simulatedLimits`. */

@@ -26,7 +26,7 @@ import type { SimListener } from './world/connector.js'
 import type { DiskCopy } from './world/disk.js'
 import { healthyLink, SimNetwork } from './world/network.js'
 import { SimPeerNetwork } from './world/peer-network.js'
-import type { SimProcess } from './world/process.js'
+import { EPOCH_MS, type SimProcess } from './world/process.js'
 import { SeededRandom } from './world/random.js'
 import { Scheduler } from './world/scheduler.js'
 
@@ -71,6 +71,7 @@ export class SimCluster {
 
   constructor(options: SimClusterOptions) {
     this.#options = options
+    if (options.startAtMs !== undefined) this.scheduler.skippedMs = options.startAtMs - EPOCH_MS
     this.random = new SeededRandom(options.seed)
     this.trace = new Trace({ keep: options.keepEvents ?? 0 })
     this.network = new SimNetwork({ scheduler: this.scheduler, random: this.random.fork('network'), trace: this.trace })

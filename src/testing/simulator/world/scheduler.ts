@@ -15,7 +15,7 @@ interface Event {
  * equal times, so the same calls always give the same run. The clock jumps from one event to the next without waiting.
  */
 export class Scheduler {
-  /** How far all wall clocks have jumped ahead together. Monotonic clocks and scheduled events are not affected. */
+  /** How far all wall clocks have been moved together, by a start date or a skip. Monotonic clocks and scheduled events are not affected. */
   skippedMs = 0
   #nowMs = 0
   #order = 0
