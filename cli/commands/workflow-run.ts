@@ -183,7 +183,7 @@ export function changeRunCommands(context: Context): Command[] {
         'also repeat entity commands, transactions, child runs, steps started with this one, and the work of a diverged run',
       )
       .action(repair('restart', (target, step, value, { force }) => target.restart(step, { value, force }))),
-    runOrAllCommand('complete', 'set the result of a failed step without running it', 'notify true')
+    runOrAllCommand('complete', 'set the result of a failed step without running it, or end a sleep', 'notify true')
       .argument('<step>', 'the name of the step')
       .argument('[result]', 'its result, as JSON')
       .action(repair('complete', (target, step, result) => target.complete(step, result))),

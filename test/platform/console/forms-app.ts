@@ -38,7 +38,9 @@ export const approval = workflow('approval', { shards: 1 }, async (ctx) => {
   await ctx.waitForSignal('approve')
 })
 
+export const dunning = workflow('dunning', { shards: 1 }, (ctx) => ctx.sleep('grace', '3d'))
+
 export const tick = fn('tick', { shards: 1 }, (_, _label: string) => {})
 export const yearlyWith = (input: string) => schedule('annual', { cron: '0 3 2 1 *', overlap: 'allow', input }, tick)
 
-export const modules = [Account, pay, approval, tick, yearlyWith('first')]
+export const modules = [Account, pay, approval, dunning, tick, yearlyWith('first')]

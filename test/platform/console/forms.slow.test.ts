@@ -18,7 +18,7 @@ import { CHROMIUM, launchChromium } from '../../support/chromium.js'
 import { WAIT } from '../../support/wait.js'
 
 import * as chat from './chat.js'
-import { Account, approval, charges, modules, pay, tick, yearlyWith } from './forms-app.js'
+import { Account, approval, charges, dunning, modules, pay, tick, yearlyWith } from './forms-app.js'
 
 const SCREENSHOTS = process.env.HOLDFAST_SCREENSHOTS
 const WIDTHS = [1_360, 390]
@@ -180,6 +180,11 @@ const FORMS: FormCase[] = [
   [PATHS.runs, 'Retry the failed', (id) => getStuck(id).then(() => pathOf(PATHS.runs, 'archive', { status: 'stuck' }))],
   [PATHS.run, 'Retry upload', getStuck],
   [PATHS.run, 'Complete upload', getStuck, { data: 'null' }],
+  [
+    PATHS.run,
+    'End grace now',
+    (id) => app.start(dunning, undefined, { id }).then(() => pathOf(PATHS.run, 'dunning', { id })),
+  ],
   [PATHS.run, 'Override room', getStuck, { data: '"sales"' }],
   [PATHS.run, 'Retry half-done', failChild],
   [PATHS.run, 'Send signal room', awaitRoom, { data: '"sales"' }],

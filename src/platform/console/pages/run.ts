@@ -435,6 +435,7 @@ function* repairFormsOf(description: RunDescription, step: StepDescription, para
     if (hasFailed(step)) yield button('retry', 'Retry the function')
     return
   }
+  if (type === 'timer' && step.dueAt !== undefined) yield button('complete', `End ${name} now`)
   const isOfFunction = description.round !== undefined
   if (step.retryWarning !== undefined) {
     const url = urlOf(PATHS.run, { ...params, action: 'forceRetry', name })

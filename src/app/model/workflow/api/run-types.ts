@@ -174,9 +174,9 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    */
   retry(step?: string, options?: RetryRunOptions): Promise<number>
   /**
-   * Sets the result of a task or inline step without running it.
+   * Sets the result of a task or inline step without running it, or ends a sleep now. A sleep takes no result.
    *
-   * @throws RejectedError `INVALID_STATE` unless the step has failed or has no worker.
+   * @throws RejectedError `INVALID_STATE` unless the step has failed, has no worker, or is a sleep that is under way.
    */
   complete(step: string, result?: unknown): Promise<void>
   /**

@@ -18,6 +18,12 @@ export const waitEvents = {
     setStatus(step, 'pending', e.at, e)
     step.dueAt = e.dueAt ?? null
   },
+  /** An operator has moved the deadline of a sleep to the present. Its timer then fires like any other. */
+  woken(step: WaitStep, { at }: StepEvent, run: RunState): void {
+    step.dueAt = at
+    // A function orders its outcomes by the deadlines in their specs. A graph keeps its spec, because a restart sleeps again.
+    if (run.function !== undefined) Object.assign(step, { spec: { ...step.spec, ms: 0, notBefore: at } })
+  },
   /**
    * An operator has set a graph's restart input. Everything downstream of the input starts again, under a new
    * `execution` number.
