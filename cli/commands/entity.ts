@@ -1,15 +1,12 @@
 import { type Command, Option } from 'commander'
-import { isReservedName } from '../../src/app/model/entity/definition.js'
-import { fromStoredCommit, type StoredCommit } from '../../src/app/model/entity/log/commit.js'
+import { fromStoredCommit } from '../../src/app/model/entity/log/commit.js'
 import { PendingWork } from '../../src/app/model/entity/pending/pending-work.js'
 import { type EntityFailure, type EntityKey, shardNumber } from '../../src/app/model/entity/rows.js'
-import { decode } from '../../src/app/model/entity/values/values.js'
 import { entityExists, readTail, rowsOldestFirst } from '../../src/app/runtime/base/log.js'
 import { describeEntityFailure, listFailures, readFailures } from '../../src/app/runtime/storage/inspect/failures.js'
 import { entityIds, type StoredEntityType } from '../../src/app/runtime/storage/inspect/lists.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { invalidArgument } from '../../src/common/base/arguments.js'
 import { causeOf, describePresent, effectsOf, jsonOf, timeOf } from '../../src/platform/console/commit-text.js'
 import {
   type AppCommandOptions,
@@ -17,20 +14,27 @@ import {
   type EntityName,
   entityArgument,
   findTypes,
-  parseValue,
   withApp,
   withAppOf,
 } from '../admin/apps.js'
+import { lastRevisionBefore, readCommits } from '../admin/history.js'
 import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { integer } from '../input/arguments.js'
+import { integer, pointInTime } from '../input/arguments.js'
 import { EXIT_NOT_FOUND } from '../output/exit-codes.js'
 import { printable } from '../output/printable.js'
 import { type Terminal, writeJson, writeLine, writeResult } from '../output/terminal.js'
+import { callCommand, queryCommand } from './entity-call.js'
 import { restoreEntityCommand } from './entity-restore.js'
 
 interface RevisionOptions extends AppCommandOptions {
   readonly revision?: number
+}
+
+interface HistoryOptions extends RevisionOptions {
+  readonly since?: number
+  readonly reverse?: true
+  readonly limit: number
 }
 
 interface ListOptions extends AppCommandOptions {
@@ -40,21 +44,12 @@ interface ListOptions extends AppCommandOptions {
 }
 
 export function entityCommand(context: Context): Command {
-  const call = clusterCommand('call', {
-    summary: 'call a command of an entity',
-    details: 'Prints the reply, if there is one, as JSON. Exits with 5 if the entity rejects the call.',
-    examples: ['holdfast entity call table/t-17 bet 50 --as ann'],
-  })
-  const query = clusterCommand('query', {
-    summary: 'query a view of an entity',
-    examples: ['holdfast entity query table/t-17 seat --as ann'],
-  })
   return commandGroup('entity', {}, [
     listCommand(context),
     getCommand(context),
     historyCommand(context),
-    withInvocation(context, 'command', call.option('--as <caller>', 'the caller that the command sees')),
-    withInvocation(context, 'view', query.option('--as <caller>', 'the caller that a perCaller view sees')),
+    callCommand(context),
+    queryCommand(context),
     resumeCommand(context),
     rebuildCommand(context),
     restoreEntityCommand(context),
@@ -139,29 +134,45 @@ function historyCommand(context: Context): Command {
   return clusterCommand('history', {
     summary: 'print the commits of an entity, oldest first',
     details: 'It works without a running host.',
-    examples: ['holdfast entity history table/t-17'],
+    examples: [
+      'holdfast entity history table/t-17 --since 2d',
+      'holdfast entity history table/t-17 --reverse --limit 20',
+    ],
     json: JSON_LINES,
   })
     .addArgument(entityArgument())
-    .option('--revision <n>', 'stop at this revision', integer({ min: 0 }))
-    .addOption(appOption())
-    .action((name: EntityName, options: RevisionOptions) =>
-      withEntity(context, name, options, async (entity) => {
-        const { db, key } = entity
-        warnOfProblems(context.terminal, entity)
-        const bounds = options.revision === undefined ? {} : { upTo: options.revision }
-        await noteMissingHistory(context.terminal, entity)
-        for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, bounds)) {
-          if (rowType !== 'commit') continue
-          const { deltas: _, ...stored } = decode<StoredCommit>(bytes)
-          const commit = fromStoredCommit(stored)
-          const lines = options.json
-            ? [jsonOf({ revision, ...stored })]
-            : [`${revision} ${timeOf(commit.timeMs)} ${causeOf(commit)}`, ...effectsOf(commit)]
-          await writeLine(context.terminal, lines.map(printable).join('\n    '))
-        }
-      }),
+    .option(
+      '--since <time>',
+      'only commits since then: 2027-01-31T12:00Z, or 2h for two hours ago',
+      pointInTime('past'),
     )
+    .option('--revision <n>', 'only commits up to this revision', integer({ min: 0 }))
+    .option('--reverse', 'print the newest commit first')
+    .option('--limit <n>', 'stop after this many commits, or print all with 0', integer({ min: 0 }), 0)
+    .addOption(appOption())
+    .action((name: EntityName, options: HistoryOptions) =>
+      withEntity(context, name, options, (entity) => printHistory(context.terminal, entity, options)),
+    )
+}
+
+async function printHistory(terminal: Terminal, entity: LocatedEntity, options: HistoryOptions): Promise<void> {
+  const { db, key } = entity
+  const { since, reverse: isReverse = false } = options
+  warnOfProblems(terminal, entity)
+  const upTo = Math.min(entity.revision, options.revision ?? entity.revision)
+  const after = since === undefined ? 0 : await lastRevisionBefore(db, key, { timeMs: since, upTo })
+  await noteMissingHistory(terminal, entity, after)
+  let remaining = options.limit || Number.POSITIVE_INFINITY
+  for await (const { revision, commit } of readCommits(db, key, { after, upTo, isReverse, limit: remaining + 1 })) {
+    if (remaining === 0) return terminal.note(`there are more than ${options.limit}; --limit 0 prints all\n`)
+    remaining--
+    const { deltas: _, ...stored } = commit
+    const shown = fromStoredCommit(stored)
+    const lines = options.json
+      ? [jsonOf({ revision, ...stored })]
+      : [`${revision} ${timeOf(shown.timeMs)} ${causeOf(shown)}`, ...effectsOf(shown)]
+    await writeLine(terminal, lines.map(printable).join('\n    '))
+  }
 }
 
 function resumeCommand(context: Context): Command {
@@ -246,34 +257,13 @@ running.`,
     })
 }
 
-/** Adds the arguments, options and action that `entity call` and `entity query` share to `command`. */
-function withInvocation(context: Context, target: 'command' | 'view', command: Command): Command {
-  return command
-    .addArgument(entityArgument())
-    .argument(`<${target}>`, `the name of the ${target}`)
-    .argument('[arguments...]', 'its arguments, each as JSON')
-    .addOption(appOption())
-    .action(
-      async ({ type, id }: EntityName, name: string, texts: string[], options: AppCommandOptions & { as?: string }) => {
-        const args = texts.map((text, index) => parseValue(`argument ${index + 1}`, text))
-        if (target === 'command' && isReservedName(name))
-          throw invalidArgument('the name', name, `a command of ${type}`)
-        const reply = await withAppOf(context, options, ['entity', type], (app) => {
-          const anonymous = app.entity(type, id)
-          const handle = options.as === undefined ? anonymous : anonymous.as(options.as)
-          return target === 'view' ? handle.query(name, ...args) : handle[name]!(...args)
-        })
-        if (reply !== undefined || options.json) await writeJson(context.terminal, valueToJson(reply ?? null))
-      },
-    )
-}
-
 interface LocatedEntity {
   readonly db: Holdfast
   readonly appName: string
   readonly key: EntityKey
   /** False if only the entity's log remains. */
   readonly exists: boolean
+  readonly revision: number
   readonly createdRevision: number | null
   readonly present: ReadonlySet<string>
   /** The reason why the entity is suspended, if it is. */
@@ -296,7 +286,9 @@ function withEntity(
     const exists = entityExists(tail) || suspension !== null
     const { present } = PendingWork.after(tail)
     const createdRevision = tail?.snapshot.createdRevision ?? null
-    return action({ db, appName, key, exists, createdRevision, present, suspendedFor: suspension?.reason, failures })
+    const revision = tail?.revision ?? 0
+    const suspendedFor = suspension?.reason
+    return action({ db, appName, key, exists, revision, createdRevision, present, suspendedFor, failures })
   })
 }
 
@@ -305,9 +297,11 @@ function reportNotFound(context: Context, { type, id }: EntityName): void {
   context.terminal.note(`not found: ${type}/${id} does not exist\n`)
 }
 
-async function noteMissingHistory(terminal: Terminal, { db, key, createdRevision }: LocatedEntity): Promise<void> {
+/** Says nothing if the commit `after` is kept, because all that were asked for then are too. */
+async function noteMissingHistory(terminal: Terminal, entity: LocatedEntity, after: number): Promise<void> {
+  const { db, key, createdRevision } = entity
   for await (const { revision } of rowsOldestFirst(db, key, { limit: 1 })) {
-    if (createdRevision === null || revision <= createdRevision) return
+    if (createdRevision === null || revision <= Math.max(createdRevision, after)) return
     const advice = 'to keep commits for longer, raise or remove the retention of the type'
     terminal.note(`the commits before ${revision} have expired or were erased; ${advice}\n`)
   }

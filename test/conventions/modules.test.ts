@@ -342,7 +342,7 @@ const restrictedPackages: readonly {
     instead: 'use the Files port of src/store/storage/types.ts',
   },
   {
-    pattern: /^(commander|cli-|dotenv|@streamparser|@bomb\.sh|pino|yaml)/,
+    pattern: /^(commander|cli-|csv-|dotenv|@streamparser|@bomb\.sh|pino|yaml)/,
     permittedIn: ['cli/'],
     instead: 'leave it to the command line',
   },

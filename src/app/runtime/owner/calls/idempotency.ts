@@ -21,6 +21,8 @@ import type { LogPosition } from './recent-calls.js'
 
 /** 96 bits in base64. */
 const HASH_LENGTH = 16
+/** The CLI recognizes a reused key by this beginning of the message, also from hosts of other releases. */
+export const REUSED_KEY = 'the idempotency key was already used'
 
 type ArgumentRules = Pick<ShardDriver<unknown>, 'essentialArguments'> | null
 
@@ -94,7 +96,7 @@ export function argsHashOf(call: Call, rules: ArgumentRules): string | undefined
 /** Returns the outcome of the earlier call if `call` is a retry of it, and otherwise an error. */
 export function repeatedOutcome(call: Call, { outcome, argsHash }: EarlierCall, rules: ArgumentRules): Uint8Array {
   if (argsHash === undefined || argsHash === argsHashOf(call, rules)) return outcome
-  const problem = `the idempotency key was already used for a call of ${call.name} with other arguments`
+  const problem = `${REUSED_KEY} for a call of ${call.name} with other arguments`
   const message = `${problem}; use a new key for a new call, and the same arguments for a retry`
   return encode({ failed: 'INVALID_ARGUMENT', message } satisfies Outcome)
 }
