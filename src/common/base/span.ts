@@ -77,3 +77,9 @@ export function prefixEnd(prefix: Key): Key | null {
   }
   return null
 }
+
+export function commonPrefixLength(a: string, b: string): number {
+  let length = 0
+  while (length < a.length && a[length] === b[length]) length++
+  return length
+}

@@ -56,6 +56,16 @@ test('concurrent requests each get their own rows', async () => {
   expect(found).toEqual([['second', null, 'first'], ['first'], []])
 })
 
+test.each([
+  ['a', 'c', 'second'],
+  ['a', 'b', 'first'],
+  ['a\0', 'b', undefined],
+])('a reverse seek finds the last row from %j up to %j', async (gte, lt, expected) => {
+  const { promise, resolve } = Promise.withResolvers<Uint8Array | undefined>()
+  seeker.seek([{ gte: Buffer.from(gte), lt: Buffer.from(lt), reverse: true }], (_, [row]) => resolve(row?.value))
+  expect((await promise)?.toString()).toBe(expected)
+})
+
 test('a request does not wait for a slower one that was submitted with it', async () => {
   let endSlowRead = (): void => {}
   const slowRead = new Promise<unknown[]>((resolve) => {

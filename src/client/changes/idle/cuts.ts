@@ -1,5 +1,5 @@
 import type { Key } from '../../../common/base/ids.js'
-import { commonPrefixLength } from './span-index.js'
+import { commonPrefixLength } from '../../../common/base/span.js'
 import type { KeyBounds } from './types.js'
 
 // A cut divides a group of watches into those that start below a key, and the others.

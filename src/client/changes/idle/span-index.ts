@@ -1,6 +1,6 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key } from '../../../common/base/ids.js'
-import { contains } from '../../../common/base/span.js'
+import { commonPrefixLength, contains } from '../../../common/base/span.js'
 
 /**
  * A set of spans, in the order of insertion, that finds those around a key. Every key of a span begins with the common
@@ -45,10 +45,4 @@ export class SpanIndex<T extends Span> {
 
 function prefixOf({ start, end }: Span): string {
   return start.slice(0, commonPrefixLength(start, end ?? ''))
-}
-
-export function commonPrefixLength(a: string, b: string): number {
-  let length = 0
-  while (length < a.length && a[length] === b[length]) length++
-  return length
 }

@@ -34,10 +34,13 @@ export class EmptySpanFinder {
     this.#from = options.reverse ? options.span.end : options.span.start
   }
 
-  /** Call this for each record that is read, and at least for the newest of each key, before `onVisible` for that key. */
-  onRecord({ key, version }: StateRecord): void {
+  /**
+   * Call this for each record that is read, and at least for the newest of each key, before `onVisible` for that key.
+   * Reading it has cost as much as `records` consecutive ones.
+   */
+  onRecord({ key, version }: StateRecord, records = 1): void {
     if (version > this.#options.at) this.#exclude(key)
-    else if (key !== this.#excluded) this.#records++
+    else if (key !== this.#excluded) this.#records += records
   }
 
   /** Call this for the record of a key that is visible at the scan's version. */

@@ -8,7 +8,8 @@ import type { StateRecord } from '../../kv/types.js'
 import type { DbRow, KeyBounds, StateDb } from '../types.js'
 import { EmptySpanFinder } from './empty-span-finder.js'
 import { type EmptySpan, type EmptySpans, nextKey } from './empty-spans.js'
-import { endOfKey, endOfStorage, recordKey, startOfKey } from './keys.js'
+import { KeySeeker, spanBeyond } from './key-seeker.js'
+import { endOfStorage, recordKey, startOfKey } from './keys.js'
 import { readRecord } from './read-record.js'
 
 /** Minimum number of records read from LevelDB at once. */
@@ -18,6 +19,13 @@ const CHUNK_ROWS_MAX = 1_024
 const CHUNK_BYTES = 256 * 1024
 /** The cost of reading a record, besides its size, expressed in bytes. */
 const RECORD_BYTES = 512
+/** A seek costs as much as reading this many consecutive records. */
+const SEEK_RECORDS = 4
+/** A scan seeks from key to key once the records that it passes over cost this much for each key. */
+const PASSED_BYTES_PER_KEY_MAX = 2 * SEEK_RECORDS * RECORD_BYTES
+/** Seeks do not show how many versions they skip, so a chunk is read again after this many keys, and then ever more rarely. */
+const SEEK_KEYS_MIN = 16
+const SEEK_KEYS_GROWTH = 8
 /** An empty span is cached if crossing it costs at least this fraction of a page's read budget. */
 const EMPTY_SPAN_COST_MIN = 1 / 64
 
@@ -45,9 +53,9 @@ export interface PageWork {
 }
 
 /**
- * Reads one page of a span at a version: for each key the newest record at or below `at`, without tombstones. If the
- * versions of a key fill a whole read, the scan jumps to the next key: so a key that was written a hundred thousand
- * times costs one read.
+ * Reads one page of a span at a version: for each key the newest record at or below `at`, without tombstones. It reads
+ * consecutive records in chunks. Where those are mostly other versions, it seeks from key to key instead, so that its
+ * cost does not depend on how often the keys were written.
  *
  * A page ends when it is full, or has read `scanReadBytesMax`, which limits the cost of deleted records. Each page
  * covers at least one key, so repeated calls reach the end.
@@ -63,6 +71,8 @@ export class PageScan {
   #readBytes = 0
   readonly #finder: EmptySpanFinder
   #chunkRows: number
+  /** How many keys to find by seeks after the last chunk. */
+  #seekKeys = 0
   #bounds: KeyBounds
   /**
    * In a forward scan, the last key that was resolved. In a reverse scan, the current key, whose versions arrive oldest
@@ -127,11 +137,13 @@ export class PageScan {
       if (error !== null) return this.#done(error, [], null)
       const bytes = bytesOf(rows)
       const hasMore = rows.length >= limit || bytes >= CHUNK_BYTES
-      this.#readBytes += bytes + rows.length * RECORD_BYTES
+      const cost = bytes + rows.length * RECORD_BYTES
+      this.#readBytes += cost
       const records = this.#decode(rows)
       if (records === null) return
       // If one key filled half of the chunk, seeking past old versions is cheaper than reading more of them.
       if (records[records.length >> 1]?.key === records.at(-1)?.key) this.#chunkRows = CHUNK_ROWS_MIN
+      this.#seekKeys = isWasteful(records, cost) ? Math.max(SEEK_KEYS_MIN, SEEK_KEYS_GROWTH * this.#seekKeys) : 0
       if (reverse) this.#processReverse(records, hasMore)
       else this.#processForward(records, hasMore)
     })
@@ -163,7 +175,10 @@ export class PageScan {
     const isResolved = last.key === this.#key
     const next = isResolved ? nextKey(last.key) : last.key
     if (this.#shouldStop() && next > this.#page.span.start) return this.#finish(next)
-    if (isResolved) this.#bounds = this.#boundsOf({ start: next, end: this.#page.span.end })
+    const span = { start: next, end: this.#page.span.end }
+    if (this.#seekKeys > 0)
+      return this.#seek(new KeySeeker(this.#db, this.#page, [{ kind: 'unread', span, previous: null }]), this.#seekKeys)
+    if (isResolved) this.#bounds = this.#boundsOf(span)
     else this.#bounds = { ...this.#bounds, gte: recordKey(storage, last.key, at) }
     this.start()
   }
@@ -182,24 +197,41 @@ export class PageScan {
     this.#finish(this.#maybeEmit(this.#candidate) ? null : nextKey(this.#candidate!.key))
   }
 
-  /** The read ended among the versions of `key`: looks up its newest visible record and continues with the next key. */
+  /** A reverse read has ended among the versions of `key`, so at least that key needs a seek. */
   #finishKey(key: Key): void {
-    const { storage, at } = this.#page
-    const lt = endOfKey(storage, key)
-    const seeks = [startOfKey(storage, key), recordKey(storage, key, at)].map((gte) => ({ gte, lt }))
-    this.#db.seek(seeks, (error, rows) => {
+    const seeker = new KeySeeker(this.#db, this.#page, [
+      { kind: 'found', key },
+      { kind: 'unread', span: spanBeyond(this.#page.span, key, this.#page), previous: key },
+    ])
+    this.#seek(seeker, Math.max(1, this.#seekKeys))
+  }
+
+  /** Adds the next `keysMax` keys to the page, and then continues with chunks. */
+  #seek(seeker: KeySeeker, keysMax: number): void {
+    const { reverse, limit } = this.#page
+    seeker.advance(Math.min(keysMax, limit - this.#rows.length + 1), (error, { seeks, bytes }) => {
       if (error !== null) return this.#done(error, [], null)
-      const records = this.#decode(rows.filter((each) => each !== null))
-      if (records === null) return
-      const [newest] = records
-      if (newest !== undefined) this.#finder.onRecord(newest)
-      if (!this.#maybeEmit(records.find(({ version }) => version <= at) ?? null)) return this.#finish(nextKey(key))
-      if (this.#shouldStop()) return this.#finish(key)
-      this.#key = null
-      this.#candidate = null
-      this.#bounds = this.#boundsOf({ start: this.#page.span.start, end: key })
-      this.start()
+      this.#readBytes += bytes + seeks * SEEK_RECORDS * RECORD_BYTES
+      let keysLeft = keysMax
+      for (let found = seeker.take(); found !== null; found = seeker.take()) {
+        const { key, newest, visible } = found
+        if (newest !== null) this.#finder.onRecord(newest, SEEK_RECORDS)
+        if (!this.#maybeEmit(visible)) return this.#finish(reverse ? nextKey(key) : key)
+        if (this.#shouldStop()) return this.#finish(reverse ? key : nextKey(key))
+        keysLeft--
+        if (keysLeft === 0) return this.#readBeyond(key)
+      }
+      if (seeker.isDone) this.#finish(null)
+      else this.#seek(seeker, keysLeft)
     })
+  }
+
+  #readBeyond(key: Key): void {
+    this.#key = null
+    this.#candidate = null
+    if (this.#seekKeys > 0) this.#chunkRows = CHUNK_ROWS_MIN
+    this.#bounds = this.#boundsOf(spanBeyond(this.#page.span, key, this.#page))
+    this.start()
   }
 
   /** Adds the record to the page unless it is absent or a tombstone. Returns false if it does not fit. */
@@ -240,6 +272,13 @@ export class PageScan {
     this.#finder.onEnd(hasRemainder ? next : far)
     this.#done(null, this.#rows, hasRemainder ? next : null)
   }
+}
+
+/** Whether seeks would have been clearly cheaper than a chunk that has cost `cost` bytes. */
+function isWasteful(records: readonly StateRecord[], cost: number): boolean {
+  let keys = 0
+  for (let at = 0; at < records.length; at++) if (records[at]!.key !== records[at + 1]?.key) keys++
+  return keys < records.length && cost * (1 - keys / records.length) >= keys * PASSED_BYTES_PER_KEY_MAX
 }
 
 function bytesOf(rows: readonly DbRow[]): number {

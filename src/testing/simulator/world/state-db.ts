@@ -5,6 +5,7 @@ import type {
   CorruptionRepair,
   DbRow,
   ScrubStatus,
+  Seek,
   StateCorruption,
   StateDb,
   StateDbHealth,
@@ -252,12 +253,9 @@ export class MemoryStateDb implements StateDb {
     })
   }
 
-  seek(
-    seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
-    done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
-  ): void {
-    const found = seeks.map(({ gte, lt }) => {
-      const bounds = { gte: stringOf(gte), lt: stringOf(lt), reverse: false, limit: 1, bytesMax: 1 }
+  seek(seeks: readonly Seek[], done: (error: Error | null, found: readonly (DbRow | null)[]) => void): void {
+    const found = seeks.map(({ gte, lt, reverse = false }) => {
+      const bounds = { gte: stringOf(gte), lt: stringOf(lt), reverse, limit: 1, bytesMax: 1 }
       return this.#records.range(bounds)[0] ?? null
     })
     this.#read(() => done(null, found))
