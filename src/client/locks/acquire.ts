@@ -7,6 +7,7 @@ import { checkOptions } from '../options.js'
 import { expectOutsideTransaction } from '../transactions/callback-scope.js'
 import { isTransient, RETRY_MS } from './claim.js'
 import { Contender } from './contender.js'
+import type { HeldLock } from './held-lock.js'
 import type { Lock, LockOptions } from './types.js'
 import { WaiterQueue } from './waiter-queue.js'
 import { within } from './within.js'
@@ -33,7 +34,7 @@ export async function waitForLock(core: ClientCore, key: Key, options: LockOptio
   const request = { key, ttlMs: lockTtlMs(options), value }
   const queue = WaiterQueue.of(core, key)
   const contender = new Contender(core, request)
-  const compete = async (signal: AbortSignal): Promise<Lock> => {
+  const compete = async (signal: AbortSignal): Promise<HeldLock> => {
     for (;;) {
       try {
         const acquired = await contender.tryAcquire({ signal })

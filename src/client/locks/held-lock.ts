@@ -38,6 +38,7 @@ export class HeldLock implements Lock {
   readonly #core: ClientCore
   readonly #claim: Claim
   readonly #ended = new AbortController()
+  readonly #vacated = Promise.withResolvers<void>()
   #isReleased = false
 
   constructor(core: ClientCore, claim: Claim, token: number) {
@@ -45,16 +46,21 @@ export class HeldLock implements Lock {
     this.#claim = claim
     this.token = token
     this.guard = claim.guard
-    this.#keepAlive().catch((error) => this.#ended.abort(error))
+    this.#keepAlive().catch((error) => this.#onLost(error))
   }
 
   get signal(): AbortSignal {
     return this.#ended.signal
   }
 
+  /** Resolves once the lock is lost, or its release has been answered. `signal` aborts before a release is sent. */
+  get vacated(): Promise<void> {
+    return this.#vacated.promise
+  }
+
   async release(): Promise<void> {
     const wasHeld = !this.signal.aborted
-    this.#end('CANCELLED', 'was released')
+    this.#ended.abort(this.#error('CANCELLED', 'was released'))
     if (this.#isReleased) return
     try {
       await this.#claim.release()
@@ -62,6 +68,8 @@ export class HeldLock implements Lock {
     } catch (error) {
       // The holder knows already. In a `finally` block, this error would replace the one that stopped its work.
       if (wasHeld) throw error
+    } finally {
+      this.#vacated.resolve()
     }
   }
 
@@ -96,6 +104,17 @@ export class HeldLock implements Lock {
   }
 
   #end(code: ErrorCode, what: string): void {
-    this.#ended.abort(new HoldfastError(code, `the lock ${formatKey(this.#claim.key)} ${what}`))
+    this.#onLost(this.#error(code, what))
+  }
+
+  #onLost(reason: unknown): void {
+    // A release also ends the renewals, with an error.
+    if (this.signal.aborted) return
+    this.#ended.abort(reason)
+    this.#vacated.resolve()
+  }
+
+  #error(code: ErrorCode, what: string): HoldfastError {
+    return new HoldfastError(code, `the lock ${formatKey(this.#claim.key)} ${what}`)
   }
 }

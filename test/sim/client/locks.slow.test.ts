@@ -135,6 +135,56 @@ describe('a lock', () => {
     expect(served).toEqual(waiters.filter((n) => n % 2 === 0))
   })
 
+  it.each([0, 30, 900])('takes two requests for a turn of %i ms among the callers of one client', async (holdMs) => {
+    const cluster = new SimCluster({ seed: 'locks', nodes: 1 })
+    await cluster.start()
+    const { core } = cluster.clientCore()
+    const db = new HoldfastClient(core, 'msgpack')
+    const requests = (['write', 'get', 'scanPage', 'changes'] as const).map((name) => vi.spyOn(core, name))
+    const callers = ['a', 'b', 'c', 'd']
+    const rounds = [1, 2, 3]
+    const events: string[] = []
+    const takeTurns = async (caller: string): Promise<void> => {
+      for (const _ of rounds) {
+        const lock = await db.lock('l')
+        events.push(`${caller} enters`)
+        await core.sleep(holdMs)
+        events.push(`${caller} leaves`)
+        await lock.release()
+      }
+    }
+    await cluster.run(() => Promise.all(callers.map(takeTurns)))
+    expect(events).toEqual(rounds.flatMap(() => callers.flatMap((name) => [`${name} enters`, `${name} leaves`])))
+    expect(requests.map(({ mock }) => mock.calls.length)).toEqual([2 * callers.length * rounds.length, 0, 0, 0])
+  })
+
+  it(
+    'passes to a waiter of the same client if somebody deletes it, long before the holder notices',
+    simulated(async ({ db, clock }) => {
+      await db.lock('l', { ttl: '1h' })
+      const waiting = db.lock('l')
+      await db.delete('l')
+      const deletedAtMs = clock.nowMs()
+      await waiting
+      expect(clock.nowMs() - deletedAtMs).toBeLessThan(1_100)
+    }),
+  )
+
+  it(
+    'keeps a waiter of its own client ahead of a client that arrives later in a long turn',
+    simulated(async (cluster) => {
+      const { db, clock } = cluster
+      const held = await db.lock('l')
+      const own = db.lock('l')
+      await clock.sleep(1_200)
+      const later = cluster.client().lock('l')
+      await clock.sleep(200)
+      await held.release()
+      await (await own).release()
+      expect((await later).token).toBeGreaterThan((await own).token)
+    }),
+  )
+
   it(
     'explains why it was not acquired',
     simulated(async ({ db, clock }) => {
