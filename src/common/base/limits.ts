@@ -75,15 +75,18 @@ const defaults = {
    * command is sent alone.
    */
   changesBytesMax: 1 * MiB,
-  /** How much of the change log is read for one page of changes. */
+  /** How much of the change log is read and cached at once. */
   changesLogReadBytes: 128 * KiB,
   /** Pages of changes that a node reads from the state database concurrently. */
   changesReadsInFlightMax: 4,
   /** Requests that wait at a node for a change or for the disk; a watcher has one for each range. */
   changesWaitingMax: 16_384,
-  /** The latest changes that a node keeps in memory, in equal shares for the ranges that are watched there. */
+  /**
+   * The latest changes that a node keeps in memory, in equal shares for the ranges that are watched there. While watchers
+   * are further behind, it caches as much again of the change logs.
+   */
   recentChangesBytesMax: 16 * MiB,
-  /** How many in-memory changes are searched for one page. The search continues to the end of the current command. */
+  /** In-memory changes are indexed in blocks of this many. A page ends once it has met that many without an index. */
   recentChangesSearchedMax: 2_048,
   /** A request that has waited this long for a change gets an empty page. */
   changesWaitMs: 1_000,

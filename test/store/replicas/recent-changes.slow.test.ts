@@ -12,7 +12,7 @@ it.each([null, 8, 100, 1_000])('recent changes take about the memory that they c
       return heapUsed + arrayBuffers
     }
     const value = ${size === null ? null : `new Uint8Array(${size})`}
-    const recent = new RecentChanges(0)
+    const recent = new RecentChanges(0, { blockSize: 2_048 })
     const before = usedBytes()
     for (let n = 0; n < 20_000; n++) recent.add([{ key: 'key' + n, version: 2 ** 50 + n, codec: 1, value }])
     recent.takeAdded()

@@ -9,8 +9,8 @@ import type { Replica } from '../../replica/replica.js'
 export interface ChangeLogSection {
   readonly records: readonly ChangeLogRecord[]
   readonly upTo: Version
-  /** The range's digest as of the requested version. */
-  readonly digestBefore: number
+  /** The range's digest when the read began. Each record has the digest before it. */
+  readonly latestDigest: number
   /** Whether the size limit ended the section. */
   readonly isFull: boolean
 }
@@ -54,7 +54,7 @@ export function readChangeLogSection(
       const missing = findMissingRecord(records, { after, lastLogged: isEnd ? bookkeeping.lastLogged : null })
       if (missing !== undefined) return reportMissing(missing)
       const upTo = isEnd ? bookkeeping.clock : records.at(-1)!.timestamp
-      done({ records, upTo, digestBefore: (records[0]?.previous ?? bookkeeping).digest, isFull })
+      done({ records, upTo, latestDigest: bookkeeping.digest, isFull })
     })
   if (slices.length === 0) done('outdated')
   else readSlice(0)

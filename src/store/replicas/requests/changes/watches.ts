@@ -14,16 +14,19 @@ import { noStateError } from '../../node/state/lost-state.js'
 import { matchesDescriptor } from '../../replica/matches-descriptor.js'
 import type { Replica } from '../../replica/replica.js'
 import { type ChangeLogPageDeps, type ChangeLogPageResult, readChangeLogPage } from './change-log-page.js'
-import { hasChangeLogAbove, readChangeLogSection } from './change-log-reader.js'
+import { hasChangeLogAbove } from './change-log-reader.js'
 import { type ChangePage, fitIntoMessage, pageOf } from './page.js'
 import { ReadAhead } from './read-ahead.js'
 import { RecentChanges } from './recent.js'
 import { RecentDigests } from './recent-digests.js'
+import { SectionCache } from './section-cache.js'
 
 /** A range counts as watched for this many times `changesWaitMs` after the last request. */
 const WATCHED_WAITS = 5
 /** A poll is rejected if a lock of this age holds it back, so that its watcher does not take the span for idle. */
 const LOCK_AGE_MS_MAX = 10_000
+/** Reads from the cache end at once. A backlog of them starts in portions, so that it does not stall the loop. */
+const READS_STARTED_AT_ONCE_MAX = 256
 const RETRY_AFTER_MS = 250
 const EMPTY = new Uint8Array(0)
 const START_AGAIN = 'start again with a snapshot'
@@ -99,22 +102,28 @@ export class Watches {
    * scans.
    */
   readonly #queued: AdmissionQueue<Poll>
+  readonly #sections: SectionCache
   #reading = 0
-  #isStartingReads = false
+  /** How many more reads `#startReads` may start. Null while it is not running. */
+  #startsLeft: number | null = null
   /** Sum of `waiting` over all ranges. */
   #waiting = 0
   #dueTick = 0
 
   constructor(deps: WatchesDeps) {
     this.#deps = deps
+    this.#sections = new SectionCache(deps)
     this.#queued = new AdmissionQueue({
       monotonicMs: deps.monotonicMs,
       clientOf: ({ sink }) => clientOf(sink),
       shedAtMs: (poll) => (isAwaited(poll) ? Number.POSITIVE_INFINITY : 0),
       shed: () => {},
       mayStart: ({ sink: { replyCapacity = 1 } }) =>
-        replyCapacity > 0 && !deps.limits.exceeds('changesReadsInFlightMax', this.#reading + 1),
+        replyCapacity > 0 &&
+        this.#startsLeft !== 0 &&
+        !deps.limits.exceeds('changesReadsInFlightMax', this.#reading + 1),
       start: (poll) => {
+        if (this.#startsLeft !== null) this.#startsLeft--
         if (this.#mayServe(poll)) this.#read(poll)
       },
     })
@@ -127,6 +136,7 @@ export class Watches {
       { name: 'waiting watch requests', length: this.#waiting + this.#queued.length, bound: changesWaitingMax },
       { name: 'change log reads in progress', length: this.#reading, bound: changesReadsInFlightMax },
       { name: 'bytes of recent changes', length: bytes, bound: recentChangesBytesMax },
+      { name: 'bytes of cached change logs', length: this.#sections.bytes, bound: recentChangesBytesMax },
     ]
   }
 
@@ -170,7 +180,7 @@ export class Watches {
   }
 
   isDue(tick: number): boolean {
-    return (this.#watched.size > 0 || !this.#queued.isEmpty) && tick >= this.#dueTick
+    return (this.#watched.size > 0 || !this.#queued.isEmpty || !this.#sections.isEmpty) && tick >= this.#dueTick
   }
 
   tick(tick: number): void {
@@ -178,6 +188,7 @@ export class Watches {
     const nowMs = this.#deps.monotonicMs()
     this.#dueTick = tick + heartbeatTicks
     this.#startReads()
+    this.#sections.dropUnused()
     for (const [replica, watched] of [...this.#watched]) {
       for (const poll of this.#take(watched, (each) => each.untilMs <= nowMs || !isAwaited(each))) this.#serve(poll)
       if (this.#revalidate(replica) !== watched) continue
@@ -272,7 +283,7 @@ export class Watches {
    */
   #recentPage({ recent }: WatchedRange, { request, after }: Poll, end: Version): ChangePage {
     const { limits } = this.#deps
-    const upTo = minVersion(end, recent.versionAfter({ after, count: limits.recentChangesSearchedMax }) ?? end)
+    const upTo = minVersion(end, recent.searchEnd(after) ?? end)
     const page = pageOf(recent.between({ after, upTo }, request), { upTo, bytesMax: request.bytesMax })
     if (page.upTo < end) limits.hit(page.upTo < upTo ? 'changesBytesMax' : 'recentChangesSearchedMax')
     return page
@@ -284,9 +295,9 @@ export class Watches {
     const watched = {
       stateEpoch,
       generation: descriptor.generation,
-      recent: new RecentChanges(clock),
+      recent: new RecentChanges(clock, { blockSize: this.#deps.limits.recentChangesSearchedMax }),
       digests: new RecentDigests(),
-      readAhead: new ReadAhead(this.#deps),
+      readAhead: new ReadAhead(this.#sections),
       isComplete: true,
       waiting: [],
       clock,
@@ -368,11 +379,12 @@ export class Watches {
   }
 
   #startReads(): void {
-    // Avoid recursion: a read of data that is known to be corrupt fails synchronously, and thousands may be queued.
-    if (this.#isStartingReads) return
-    this.#isStartingReads = true
+    // Avoid recursion: a read of cached or corrupt data ends synchronously, and thousands may be queued.
+    if (this.#startsLeft !== null) return
+    this.#startsLeft = READS_STARTED_AT_ONCE_MAX
     this.#queued.drain()
-    this.#isStartingReads = false
+    if (this.#startsLeft === 0) this.#dueTick = 0
+    this.#startsLeft = null
   }
 
   #read(poll: Poll): void {
@@ -380,16 +392,19 @@ export class Watches {
     const after = unverified?.version ?? poll.after
     if (!hasChangeLogAbove(replica, after)) return this.#rejectCompacted(poll)
     this.#reading++
-    const done = (result: ChangeLogPageResult | { readonly digestBefore: number }): void => {
+    const done = (result: ChangeLogPageResult | { readonly digest: number }): void => {
       this.#reading--
-      if (typeof result === 'object' && 'digestBefore' in result) this.#serveIfSameDigest(poll, result.digestBefore)
+      if (typeof result === 'object' && 'digest' in result) this.#serveIfSameDigest(poll, result.digest)
       else this.#finish(poll, result)
       this.#startReads()
       this.#deps.wake()
     }
-    const readAhead = this.#watched.get(replica)?.readAhead ?? new ReadAhead(this.#deps)
-    if (unverified === null) readChangeLogPage({ state: this.#deps.state, readAhead }, poll, done)
-    else readChangeLogSection(this.#deps.state, { replica, after, bytesMax: 1 }, done)
+    const readAhead = this.#watched.get(replica)?.readAhead ?? new ReadAhead(this.#sections)
+    if (unverified === null) return readChangeLogPage({ state: this.#deps.state, readAhead }, poll, done)
+    this.#sections.walk({ replica, after }, (section) => {
+      done(typeof section === 'string' ? section : { digest: section.digestAt(after) })
+      return null
+    })
   }
 
   #finish(poll: Poll, page: ChangeLogPageResult): void {
