@@ -16,6 +16,8 @@ import { readRecord } from './read-record.js'
 const CHUNK_ROWS_MIN = 16
 /** Each chunk costs an iterator and two trips to the thread pool, and takes up to about 5 ms of the event loop. */
 const CHUNK_ROWS_MAX = 1_024
+/** The first chunk of a large page has only this many records, in case they are mostly old versions. */
+const FIRST_CHUNK_ROWS_MAX = 128
 const CHUNK_BYTES = 256 * 1024
 /** The cost of reading a record, besides its size, expressed in bytes. */
 const RECORD_BYTES = 512
@@ -130,8 +132,9 @@ export class PageScan {
   start(): void {
     const { reverse } = this.#page
     const affordable = Math.ceil((this.#work.limits.scanReadBytesMax - this.#readBytes) / RECORD_BYTES)
-    const limit = Math.min(this.#chunkRows, Math.max(affordable, CHUNK_ROWS_MIN))
-    this.#chunkRows = Math.min(2 * limit, CHUNK_ROWS_MAX)
+    const wanted = Math.min(this.#chunkRows, Math.max(affordable, CHUNK_ROWS_MIN))
+    const limit = this.#readBytes === 0 ? Math.min(wanted, FIRST_CHUNK_ROWS_MAX) : wanted
+    this.#chunkRows = limit < wanted ? Math.max(wanted - limit, CHUNK_ROWS_MIN) : Math.min(2 * limit, CHUNK_ROWS_MAX)
     const { gte, lt } = this.#bounds
     this.#db.range({ gte, lt, reverse, limit, bytesMax: CHUNK_BYTES }, (error, rows) => {
       if (error !== null) return this.#done(error, [], null)
