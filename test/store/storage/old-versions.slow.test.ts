@@ -109,8 +109,8 @@ test.each<[string, History[], Partial<Scan>]>([
     const scan = { ...PLAIN, ...options, reverse }
     const { rows, records, trips } = scannerOf(histories)(scan)
     expect(rows).toEqual(expectedRows(histories, scan))
-    // The first chunk of a page has up to two records for each of these keys.
-    expect(records / KEYS, `records, reverse: ${reverse}`).toBeLessThan(6.5)
+    // In reverse and at an older version, a key needs three seeks. Each page also reads a chunk.
+    expect(records / KEYS, `records, reverse: ${reverse}`).toBeLessThan(4.5)
     expect(trips / KEYS, `trips to the thread pool, reverse: ${reverse}`).toBeLessThan(0.5)
   }
 })
