@@ -12,6 +12,7 @@ import { isCodec, unknownCodec } from './data/values.js'
 import { AuthConnection } from './grpc/auth-connection.js'
 import { GrpcConnector } from './grpc/connector.js'
 import { OwnPermissions } from './grpc/own-permissions.js'
+import { limitsForHeap } from './heap-limits.js'
 import { HoldfastClient } from './holdfast.js'
 import { sdkObservers } from './observers.js'
 import { checkOptions } from './options.js'
@@ -67,7 +68,7 @@ export async function connect(
   const core: ClientCore = new ClientCore({
     connector: new GrpcConnector({ dialer }),
     endpoints,
-    limits,
+    ...limitsForHeap(),
     clock: realClock,
     random: realRandom,
     logger: fromLeveledLogger(options.logger),

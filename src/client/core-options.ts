@@ -12,6 +12,8 @@ export interface ClientCoreOptions {
   /** host:port of one or more nodes; the client learns the addresses of the others from them. */
   readonly endpoints: readonly string[]
   readonly limits: Limits
+  /** The maximum of each kind of `ClientCore.operations`. By default there is none. */
+  readonly openOperationsMax?: number
   readonly clock: Clock
   readonly logger?: Logger
   readonly random: Random

@@ -20,6 +20,7 @@ import type { WriteResults } from '../common/protocol/writes.js'
 import type { CallBody, CallResult, ChangesBody, Completion, CoreCallOptions } from './calls/call.js'
 import { validateGet, validatePage, validateWrite } from './calls/checks.js'
 import { GetCollector } from './calls/get-collector.js'
+import { OpenOperations } from './calls/open-operations.js'
 import { stampOf } from './calls/read-stamp.js'
 import { pageSpan } from './calls/requests.js'
 import { type PolledPage, pollCompletePage } from './changes/complete-page.js'
@@ -65,6 +66,8 @@ export class ClientCore {
   readonly random: Random
   /** Orders the transactions that keep conflicting on the same key. */
   readonly retryQueue: ContentionQueue
+  /** The kinds are counted apart, so that the waiters for a lock cannot keep its holder from running a transaction. */
+  readonly operations: Readonly<Record<'transactions' | 'locks' | 'spans' | 'watches', OpenOperations>>
   readonly #rangeSource: RangeSource
   readonly #idleWatches: IdleWatches
   readonly #watchThrottle: WatchThrottle
@@ -85,12 +88,19 @@ export class ClientCore {
     this.clock = options.clock
     this.random = options.random
     this.retryQueue = new ContentionQueue(options.clock)
+    const { openOperationsMax = Number.POSITIVE_INFINITY } = options
+    this.operations = {
+      transactions: new OpenOperations('running transactions', openOperationsMax),
+      locks: new OpenOperations('calls that wait for locks', openOperationsMax),
+      spans: new OpenOperations('running calls on spans of keys', openOperationsMax),
+      watches: new OpenOperations('watches that are opening', openOperationsMax),
+    }
     this.defaultTimeoutMs = options.defaultTimeoutMs
     this.mayRead = options.mayRead ?? (async () => true)
     const watchDeps = {
       limits: options.limits,
       clock: options.clock,
-      rangeAt: (key: Key) => this.#dispatcher.routes.find(key)?.span ?? null,
+      rangeAt: (key: Key) => this.rangeAt(key),
     }
     this.#idleWatches = new IdleWatches({ ...watchDeps, changesPage: (body, call) => this.changesPage(body, call) })
     this.#watchThrottle = new WatchThrottle(watchDeps)
@@ -125,6 +135,19 @@ export class ClientCore {
       const stops = [this.clock.setTimer(ms, wake), onAbort(signal, wake), onAbort(this.closed, wake)]
       if (this.closed.aborted || signal?.aborted) wake()
     })
+  }
+
+  /**
+   * Lets a call be refused before it builds its request. The calls of a burst hold all that they have built until it ends.
+   * @throws HoldfastError `OVERLOADED` if the client's queue is full.
+   */
+  expectRoom(): void {
+    this.#dispatcher.expectRoom()
+  }
+
+  /** The span of the key's range, if this client knows it. A hint: it may be outdated. */
+  rangeAt(key: Key): Span | null {
+    return this.#dispatcher.routes.find(key)?.span ?? null
   }
 
   /** Cuts a span at the range boundaries that this client knows. A piece may still cover several ranges. */
@@ -250,6 +273,7 @@ export class ClientCore {
       ...this.#rangeSource,
       clock: this.clock,
       idle: this.#idleWatches,
+      opening: this.operations.watches,
       ready: (options) => this.ready(options),
       holdCalls: (span) => this.#dispatcher.openingWatches.hold(span),
       positionPage: (page, options) =>

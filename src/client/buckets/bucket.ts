@@ -50,6 +50,7 @@ export class BucketClient implements Bucket {
   }
 
   async put(key: BucketKey, value: unknown, options: BucketPutOptions = {}): Promise<{ version: number }> {
+    this.#context.core.expectRoom()
     checkOptions('bucket.put', options)
     const { codec = this.#codec, ...writeOptions } = options
     // Only bytes make sense in parts, so any other value must be small enough for `get`.
@@ -63,6 +64,7 @@ export class BucketClient implements Bucket {
   }
 
   async putStream(key: BucketKey, source: Source, options: BucketWriteOptions = {}) {
+    this.#context.core.expectRoom()
     checkOptions('bucket.putStream', options)
     const isIterable = Symbol.asyncIterator in Object(source) || Symbol.iterator in Object(source)
     if (!isIterable || typeof source === 'string' || isBytes(source))
@@ -71,6 +73,7 @@ export class BucketClient implements Bucket {
   }
 
   async get<T>(key: BucketKey, options: BucketCallOptions = {}): Promise<T | undefined> {
+    this.#context.core.expectRoom()
     return (await this.getEntry<T>(key, options))?.value
   }
 
@@ -91,6 +94,7 @@ export class BucketClient implements Bucket {
   }
 
   async delete(key: BucketKey, options: BucketChangeOptions = {}): Promise<{ deleted: boolean; version: number }> {
+    this.#context.core.expectRoom()
     checkOptions('bucket.delete', options)
     const { db, layout } = this.#context
     return this.#write(key, () => db.delete(layout.head(key), options))
@@ -122,6 +126,7 @@ export class BucketClient implements Bucket {
     ttl: Duration | Date | null,
     options: BucketChangeOptions = {},
   ): Promise<{ updated: boolean; version: number }> {
+    this.#context.core.expectRoom()
     checkOptions('bucket.expire', options)
     const { db, layout } = this.#context
     return this.#write(key, () => db.expire(layout.head(key), ttl, options))
@@ -153,6 +158,7 @@ export class BucketClient implements Bucket {
 
   #readHead(key: BucketKey, options: CallOptions): Promise<Entry<Head> | undefined> {
     expectNoTransaction()
+    this.#context.core.expectRoom()
     checkOptions('call', options)
     return this.#context.db.getEntry<Head>(this.#context.layout.head(key), options)
   }

@@ -31,6 +31,12 @@ export class Admission<T extends AdmissionItem> {
     return this.#requests
   }
 
+  /** Whether any call would be refused, however small it is. */
+  get isFull(): boolean {
+    const waiting = this.#waiting.length - this.#head
+    return waiting > 0 && this.#limits.exceeds('clientRequestsWaitingMax', waiting + 1)
+  }
+
   /** Returns true if the call was admitted, false if it was queued, and null if the queue is full. */
   enter(call: T): boolean | null {
     if (this.#head === this.#waiting.length && this.#fits(call)) {

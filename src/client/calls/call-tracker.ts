@@ -55,6 +55,8 @@ export class CallTracker {
   readonly openingWatches = new OpeningWatches((calls) => this.#unblock(calls))
   #highestSeenVersion: Version = NO_VERSION
   #isClosed = false
+  /** One error serves all refusals until a call is admitted, because each stack trace takes about a kilobyte. */
+  #refusal: HoldfastError | null = null
 
   constructor(deps: CallTrackerDeps) {
     this.#deps = deps
@@ -112,8 +114,21 @@ export class CallTracker {
       this.openingWatches.enter(call)
     }
     const entered = this.#admission.enter(call)
-    if (entered === null) this.fail(call, new HoldfastError('OVERLOADED', 'too many calls are waiting already'))
+    if (entered === null) this.fail(call, this.#queueIsFull())
     else if (!entered) this.#deps.wheel.arm(call, call.deadlineAtMs - timeoutMs * RESERVED_TIMEOUT_FRACTION)
+  }
+
+  /** @throws HoldfastError `OVERLOADED` if the queue of admission control is full. */
+  expectRoom(): void {
+    if (this.#admission.isFull && !this.#isClosed) throw this.#queueIsFull()
+  }
+
+  #queueIsFull(): HoldfastError {
+    this.#refusal ??= new HoldfastError(
+      'OVERLOADED',
+      'too many calls are waiting already; await some before making more',
+    )
+    return this.#refusal
   }
 
   /** Creates an additional call for a part of `call`. */
@@ -263,6 +278,7 @@ export class CallTracker {
 
   #onAdmitted(call: Call): void {
     call.admitted = true
+    this.#refusal = null
     // When many calls time out together, or the client closes, each call that ends admits another that is about to fail
     // too. Sending such a write would needlessly make its outcome unknown.
     const isLate = this.#deps.clock.monotonicMs() >= call.deadlineAtMs

@@ -64,9 +64,11 @@ export class ChangeFeed {
     const { start, end, from } = this.#options
     if (start >= end)
       throw new HoldfastError('INVALID_ARGUMENT', 'the span has no keys; expected a start below its end')
-    if (typeof from === 'object')
-      return 'cursor' in from ? this.#resume(decodeCursor(from.cursor)) : this.#locateAt(from.after)
-    return from === 'snapshot' ? this.#locateSnapshot() : this.#locateNow()
+    return this.#deps.opening.run(async () => {
+      if (typeof from === 'object')
+        return 'cursor' in from ? this.#resume(decodeCursor(from.cursor)) : this.#locateAt(from.after)
+      return from === 'snapshot' ? this.#locateSnapshot() : this.#locateNow()
+    })
   }
 
   /** Finds the current version of each range. Until a range has answered, the client's calls on its keys wait. */

@@ -4,6 +4,7 @@ import type { Clock } from '../../common/base/ports.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
 import type { ChangesBody, CoreCallOptions } from '../calls/call.js'
+import type { OpenOperations } from '../calls/open-operations.js'
 import type { ReleaseSpan } from '../calls/opening-watches.js'
 import type { RangeSource } from '../scans/ranges.js'
 import type { IdleWatches } from './idle/idle-watches.js'
@@ -12,6 +13,7 @@ import type { BatchSize, SegmentPage } from './merger.js'
 /** The parts of `ClientCore` that `ChangeFeed` needs to implement `watch()`. */
 export interface FeedDeps extends RangeSource {
   readonly clock: Clock
+  readonly opening: OpenOperations
   readonly idle: IdleWatches
   /** Makes the client's later reads and writes of the span wait. See `OpeningWatches`. */
   holdCalls(span: Span): ReleaseSpan

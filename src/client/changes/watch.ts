@@ -24,7 +24,18 @@ export function changeBatches<T>(
   core: ClientCore,
   options: WatchOptions,
 ): AsyncGenerator<ChangeBatch<T>, void, undefined> {
+  try {
+    core.operations.watches.expectRoom()
+  } catch (error) {
+    return refusedWatch(error)
+  }
   return decodeBatches<T>(awaitedLater(Promise.try(openFeed, core, options)))
+}
+
+/** Holds less memory than a feed that has failed to open, which matters in a burst of watches. */
+// biome-ignore lint/correctness/useYield: it only reports the error.
+async function* refusedWatch(error: unknown): AsyncGenerator<never, void, undefined> {
+  throw error
 }
 
 function openFeed(core: ClientCore, options: WatchOptions) {

@@ -21,12 +21,13 @@ export class ElectionClient<T> implements Election<T> {
 
   async campaign(value: T, options: LockOptions = {}): Promise<Lock> {
     if (value === undefined) throw invalidArgument('the value', value, 'something that identifies the candidate')
-    return waitForLock(this.#core, this.#key, options, value)
+    return this.#core.operations.locks.run(() => waitForLock(this.#core, this.#key, options, value))
   }
 
   async leader(options: CallOptions = {}): Promise<T | undefined> {
     expectOutsideTransaction('election.leader', "pass the leader's guard to tx.check instead")
     checkOptions('call', options)
+    this.#core.expectRoom()
     const [row] = await this.#core.get([this.#key], options)
     return row ? (decodeLock(row).value as T) : undefined
   }

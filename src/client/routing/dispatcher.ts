@@ -154,6 +154,10 @@ export class Dispatcher implements CallOwner, LinkOwner {
     this.#calls.see(version)
   }
 
+  expectRoom(): void {
+    this.#calls.expectRoom()
+  }
+
   start(body: CallBody, options: CoreCallOptions, completion: Completion): void {
     const refusal = options.isOptional ? null : (this.#checkCall?.(body) ?? null)
     if (refusal === null) this.#calls.start(body, options, completion)

@@ -100,6 +100,7 @@ class UntypedTable {
     if (target instanceof HoldfastClient) {
       const transact: Transact = async (call) => {
         expectOutsideTransaction(`a method of ${this.name}.in(db)`, `use ${this.name}.in(tx) instead`)
+        HoldfastClient.coreOf(target)!.operations.transactions.expectRoom()
         return target.transaction((tx) => call(this.#join(tx as TransactionAttempt)), options)
       }
       const deps = { db: target, layout: this.#layout, transact, call: callOf(options ?? {}) }
