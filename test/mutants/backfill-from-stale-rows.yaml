@@ -6,13 +6,6 @@ killedBy:
 edits:
   - file: src/client/tables/backfill.ts
     text: |-
-      async (tx) => {
+      tx.hooks.getRows(keys)
     replacement: |-
-      async (tx) => {
-        tx.getMany = (keys) => outsideTransaction(() => db.getMany(keys))
-  - file: src/client/tables/backfill.ts
-    text: |-
-      const BATCH_ROWS
-    replacement: |-
-      import { outsideTransaction } from '../transactions/callback-scope.js'
-      const BATCH_ROWS
+      tx.hooks.core.get(keys)

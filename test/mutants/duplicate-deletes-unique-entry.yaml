@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/client/tables/index-writes.ts
     text: |-
-      const isOwner = !index.unique || index.state === 'ready' || isSameTuple(await tx.get(entry), key)
+      const isOwner = !index.unique || index.state === 'ready' || isSameTuple(ownerOf(tx, entry), key)
     replacement: |-
-      const isOwner = !index.unique || index.state !== 'dropping' || isSameTuple(await tx.get(entry), key)
+      const isOwner = !index.unique || index.state !== 'dropping' || isSameTuple(ownerOf(tx, entry), key)

@@ -1,19 +1,21 @@
-import type { ErrorCode, HoldfastError } from '../../common/base/errors.js'
+import type { ErrorCode } from '../../common/base/errors.js'
+import type { Key, Version } from '../../common/base/ids.js'
 import type { ClientCore } from '../core.js'
-import { encodeKey } from '../data/keys.js'
+import { valueOfRow } from '../data/entries.js'
+import { writeInHalves } from '../in-halves.js'
 import { encodeScanCursor } from '../scans/cursor.js'
+import { rowScanOf, scanRows } from '../scans/scan.js'
 import type { TransactionAttempt } from '../transactions/attempt.js'
 import type { Holdfast } from '../types.js'
 import type { IndexDescriptor, TableDescriptor } from './descriptor.js'
-import { bufferChanges, indexChanges } from './index-writes.js'
+import { bufferRowChanges } from './index-writes.js'
 import { type AnyRow, CODEC, type TableLayout, type Tuple } from './layout.js'
-import { inChunks } from './reads.js'
 import type { MigrateOptions } from './types.js'
 
-const BATCH_ROWS = 100
+export const BATCH_ROWS = 500
 /** A batch that has had this many conflicts is halved. */
-const BATCH_ATTEMPTS = 3
-/** The errors that a smaller batch may avoid. A hundred rows can be 100 MiB. */
+export const BATCH_ATTEMPTS = 3
+/** The errors that a smaller batch may avoid. */
 const SIZE_ERRORS: readonly ErrorCode[] = ['CONFLICT', 'DEADLINE_EXCEEDED', 'TOO_LARGE']
 
 export interface MigrationDeps {
@@ -39,39 +41,34 @@ export function checkpointKey(layout: TableLayout, { id }: IndexDescriptor): Tup
  * The snapshot supplies only keys. Each row is read again in the transaction that indexes it, because it may have changed.
  */
 export async function backfill(
-  { db, layout }: MigrationDeps,
+  { db, core, layout }: MigrationDeps,
   index: IndexDescriptor,
   { signal, onProgress }: MigrateOptions,
 ): Promise<number> {
   let checkpoint = (await db.get<Checkpoint>(checkpointKey(layout, index), { signal })) ?? { cursor: null, rows: 0 }
-  const indexBatch = async (keys: readonly Tuple[]): Promise<void> => {
-    const next = { cursor: encodeScanCursor(encodeKey(keys.at(-1)!), false), rows: checkpoint.rows + keys.length }
-    try {
-      await db.transaction(
-        async (tx) => {
-          await indexRows(tx as TransactionAttempt, layout, index, keys)
-          tx.put(checkpointKey(layout, index), next, { codec: CODEC })
-        },
-        { signal, maxAttempts: keys.length > 1 ? BATCH_ATTEMPTS : undefined },
-      )
-    } catch (error) {
-      if (keys.length === 1 || !SIZE_ERRORS.includes((error as HoldfastError).code)) throw error
-      await indexBatch(keys.slice(0, keys.length >> 1))
-      return indexBatch(keys.slice(keys.length >> 1))
-    }
+  const progress = { entries: 0 }
+  const indexBatch = async (keys: readonly Key[]): Promise<void> => {
+    const next = { cursor: encodeScanCursor(keys.at(-1)!, false), rows: checkpoint.rows + keys.length }
+    await db.transaction(
+      async (tx) => {
+        await indexRows(tx as TransactionAttempt, layout, index, keys)
+        tx.put(checkpointKey(layout, index), next, { codec: CODEC })
+      },
+      { signal, maxAttempts: keys.length > 1 ? BATCH_ATTEMPTS : undefined },
+    )
     checkpoint = next
+    progress.entries = next.rows
     onProgress?.({ index: index.name, phase: 'building', rows: next.rows })
   }
   const span = { prefix: layout.rowKey([]) }
-  await db.snapshot(
-    span,
-    async (snapshot) => {
-      const entries = snapshot.scan({ ...span, keysOnly: true, cursor: checkpoint.cursor })
-      for await (const chunk of inChunks(entries, BATCH_ROWS))
-        if (chunk.length > 0) await indexBatch(chunk.map(({ key }) => key as Tuple))
-    },
-    { signal },
-  )
+  await using snapshot = await db.openSnapshot(span, { signal })
+  // The scan includes the values, so that a page of large rows is short, and so is the transaction that rereads it.
+  const scan = { ...rowScanOf({ ...span, cursor: checkpoint.cursor }), at: snapshot.version as Version }
+  for await (const rows of scanRows(core, { ...scan, progress }, { signal })) {
+    const keys = rows.map(({ key }) => key)
+    for (let from = 0; from < keys.length; from += BATCH_ROWS)
+      await writeInHalves(keys.slice(from, from + BATCH_ROWS), SIZE_ERRORS, indexBatch)
+  }
   return checkpoint.rows
 }
 
@@ -79,19 +76,14 @@ async function indexRows(
   tx: TransactionAttempt,
   layout: TableLayout,
   index: IndexDescriptor,
-  keys: readonly Tuple[],
+  keys: readonly Key[],
 ): Promise<void> {
   // Reading the descriptor keeps a migration that was paused from writing to an index that has been dropped since.
-  const [stored, found] = await Promise.all([tx.get<TableDescriptor>(layout.descriptorKey), tx.getMany<AnyRow>(keys)])
+  const [stored, found] = await Promise.all([tx.get<TableDescriptor>(layout.descriptorKey), tx.hooks.getRows(keys)])
   expectBuilding(layout, layout.expectStored(stored), index)
-  const rows = found.filter((row) => row !== undefined)
-  // Prefetch the entries that the loop checks one by one.
-  if (index.unique) await tx.getMany(rows.map((row) => layout.entryKey(index, row)).filter(Array.isArray))
-  for (const after of rows)
-    bufferChanges(
-      tx,
-      await indexChanges(tx, layout, index, { key: layout.primaryKeyOf(after), before: undefined, after }),
-    )
+  const rows = found.filter((row) => row !== null).map((row) => valueOfRow(row, {}) as AnyRow)
+  const changes = rows.map((after) => ({ key: layout.primaryKeyOf(after), before: undefined, after }))
+  await bufferRowChanges(tx, { layout, indexes: [index] }, changes)
 }
 
 /** Another migration has finished or dropped the index that this one was building. */

@@ -1,6 +1,7 @@
 import { types } from 'node:util'
 import { expectArgument, expectOptions, formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import type { Key } from '../../common/base/ids.js'
 import { expectIdentifier, fieldList, hasMissingValue, keyValues } from '../../common/base/index-keys.js'
 import { expectSchema, parsedValue, runSchema, type Schema, type StandardResult } from '../../common/base/schema.js'
 import { encodeTuple, type TupleElement } from '../../common/base/tuple.js'
@@ -89,15 +90,13 @@ export class TableLayout {
    * Returns the key of a row's entry in an index, or null if it has none. The result is an error if the row cannot be
    * indexed, which is possible for a row that is older than the index.
    */
-  entryKey(index: IndexDescriptor, row: AnyRow | undefined): Tuple | null | HoldfastError {
+  entryKey(index: IndexDescriptor, row: AnyRow | undefined): Key | null | HoldfastError {
     if (row === undefined) return null
     const values = fieldsOf(row, index.on)
     if (hasMissingValue(values)) return null
     const key = this.primaryKeyOf(row)
     try {
-      const entry = [...this.indexPrefix(index), ...keyValues(index.on, values), ...(index.unique ? [] : key)]
-      encodeKey(entry)
-      return entry
+      return encodeKey([...this.indexPrefix(index), ...keyValues(index.on, values), ...(index.unique ? [] : key)])
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error
       return new HoldfastError(
@@ -142,8 +141,8 @@ export class TableLayout {
 }
 
 /** Returns a write to one of a table's keys, which the public methods of the client refuse to write. */
-export function tablePut(key: Tuple, value: unknown): Put {
-  return { kind: 'put', key: encodeKey(key), codec: CODEC, value: encodeValue(value, CODEC) }
+export function tablePut(key: Key, value: unknown): Put {
+  return { kind: 'put', key, codec: CODEC, value: encodeValue(value, CODEC) }
 }
 
 /** The error for a definition that is valid in itself, but conflicts with the stored table. */

@@ -225,5 +225,5 @@ export class Migration {
 
 function putDescriptor(tx: Transaction, layout: TableLayout, descriptor: TableDescriptor): void {
   const { hooks } = tx as TransactionAttempt
-  hooks.buffer([tablePut(layout.descriptorKey, descriptor)])
+  hooks.buffer([tablePut(encodeKey(layout.descriptorKey), descriptor)])
 }

@@ -9,12 +9,12 @@ import {
   querySpan,
 } from '../../common/base/index-keys.js'
 import type { Entry } from '../data/entries.js'
-import { decodeKey } from '../data/keys.js'
+import { decodeKey, encodeKey } from '../data/keys.js'
 import { storedSpan } from '../scans/spans.js'
 import type { ScanQuery } from '../scans/types.js'
 import type { Reader } from '../transactions/types.js'
 import type { IndexDescriptor } from './descriptor.js'
-import { type AnyRow, type DefinedIndex, isSameTuple, type TableLayout, type Tuple } from './layout.js'
+import type { AnyRow, DefinedIndex, TableLayout, Tuple } from './layout.js'
 import type { RowPage, UniqueIndex } from './types.js'
 
 export type AnyIndex = UniqueIndex<AnyRow, readonly unknown[]>
@@ -78,7 +78,7 @@ export class IndexReader implements AnyIndex {
     const rows = await this.#state.reader.getMany<AnyRow>(keys.map((key) => layout.rowKey(key)))
     await this.#state.confirm?.(index)
     // A transaction may itself have changed or deleted a row since its scan began.
-    return rows.filter((row, at): row is AnyRow => isSameTuple(layout.entryKey(index, row), entries[at]!.key))
+    return rows.filter((row, at): row is AnyRow => layout.entryKey(index, row) === encodeKey(entries[at]!.key))
   }
 
   #lookupKeyOf(index: IndexDescriptor | null, values: unknown, options: { isPrefix: boolean }): Tuple {

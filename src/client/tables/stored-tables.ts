@@ -4,13 +4,14 @@ import { TABLE_KEY_TAG } from '../data/table-keys.js'
 import { HoldfastClient } from '../holdfast.js'
 import type { TransactionAttempt } from '../transactions/attempt.js'
 import type { Holdfast } from '../types.js'
+import { BATCH_ATTEMPTS } from './backfill.js'
 import type { TableDescriptor } from './descriptor.js'
 import { DescriptorCache } from './descriptor-cache.js'
 import { duplicatesOf, expectNoDuplicates } from './duplicates.js'
 import { formatRowKey } from './errors.js'
 import { isSameTuple, TableLayout, type Tuple } from './layout.js'
 import { Migration } from './migration.js'
-import { TableTransaction } from './table-transaction.js'
+import { type KeyedRow, TableTransaction } from './table-transaction.js'
 
 interface OpenTable {
   readonly layout: TableLayout
@@ -54,11 +55,7 @@ export class StoredTables {
     { overwrite, dryRun }: { readonly overwrite: boolean; readonly dryRun: boolean },
   ): Promise<ExistingRow> {
     const { layout, descriptors } = await this.#tables.getOrInsertComputed(table, () => this.#open(table))
-    const actualKey = layout.primaryKeyOf(layout.parse(row))
-    if (!isSameTuple(actualKey, key)) {
-      const problem = `the row ${formatRowKey(key)} of table ${table} has the key fields ${formatRowKey(actualKey)}`
-      throw new HoldfastError('INVALID_ARGUMENT', `${problem}; expected the same values in both`)
-    }
+    expectKey(layout, { key, row })
     let existing: ExistingRow = 'missing'
     const write = async (tx: TransactionAttempt): Promise<void> => {
       existing = compareRows(await tx.get(layout.rowKey(key)), row)
@@ -76,6 +73,16 @@ export class StoredTables {
     return existing
   }
 
+  /** Writes rows with different keys, and their index entries, in one transaction. Throws like `put`. */
+  async putAll(table: string, rows: readonly { readonly key: Tuple; readonly row: unknown }[]): Promise<void> {
+    const { layout, descriptors } = await this.#tables.getOrInsertComputed(table, () => this.#open(table))
+    const checked = rows.map((each) => expectKey(layout, each))
+    await this.#db.transaction(
+      (tx) => new TableTransaction(tx as TransactionAttempt, layout, descriptors).putAll(checked),
+      { maxAttempts: rows.length > 1 ? BATCH_ATTEMPTS : undefined },
+    )
+  }
+
   async #open(name: string): Promise<OpenTable> {
     const stored = await this.#db.get<TableDescriptor>([TABLE_KEY_TAG, name, 'schema'])
     if (stored === undefined)
@@ -83,6 +90,14 @@ export class StoredTables {
     const layout = new TableLayout(name, { key: stored.key })
     return { layout, descriptors: new DescriptorCache(HoldfastClient.coreOf(this.#db)!, layout) }
   }
+}
+
+function expectKey(layout: TableLayout, { key, row }: { readonly key: Tuple; readonly row: unknown }): KeyedRow {
+  const parsed = layout.parse(row)
+  const actualKey = layout.primaryKeyOf(parsed)
+  if (isSameTuple(actualKey, key)) return { key: actualKey, row: parsed }
+  const problem = `the row ${formatRowKey(key)} of table ${layout.name} has the key fields ${formatRowKey(actualKey)}`
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; expected the same values in both`)
 }
 
 function compareRows(stored: unknown, row: unknown): ExistingRow {

@@ -1,24 +1,38 @@
 import { isDeepStrictEqual } from 'node:util'
 import { expectArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { Version } from '../../common/base/ids.js'
+import type { Key, Version } from '../../common/base/ids.js'
 import { keyValues } from '../../common/base/index-keys.js'
 import { processWide } from '../../common/base/process-wide.js'
 import type { ValueWrite } from '../../common/protocol/writes.js'
+import { valueOfRow } from '../data/entries.js'
 import { encodeKey } from '../data/keys.js'
-import { encodeValue } from '../data/values.js'
 import type { TransactionAttempt, TransactionHooks } from '../transactions/attempt.js'
 import { type IndexDescriptor, indexesInForce, nextPossibleChange } from './descriptor.js'
 import type { DescriptorCache } from './descriptor-cache.js'
 import { formatRowKey, UniqueViolationError } from './errors.js'
-import { bufferChanges, indexChanges, type RowChange } from './index-writes.js'
-import { type AnyRow, CODEC, copyOf, type DefinedIndex, isSameTuple, type TableLayout, type Tuple } from './layout.js'
+import { bufferRowChanges, type RowChange } from './index-writes.js'
+import {
+  type AnyRow,
+  copyOf,
+  type DefinedIndex,
+  isSameTuple,
+  type TableLayout,
+  type Tuple,
+  tablePut,
+} from './layout.js'
 import type { TableState } from './reads.js'
 import { expectRepeatable, parseStoredRow } from './schema-checks.js'
 import { withUnknownFields } from './unknown-fields.js'
 
 /** The last table write of each attempt. Two definitions of one table share it. */
 const lastWrites = processWide('lastTableWrites', new WeakMap<TransactionAttempt, Promise<unknown>>())
+
+/** A row and its primary key. */
+export interface KeyedRow {
+  readonly key: Tuple
+  readonly row: AnyRow
+}
 
 /** One table within one attempt of a transaction. */
 export class TableTransaction implements TableState {
@@ -62,6 +76,20 @@ export class TableTransaction implements TableState {
       }
       return this.#withRow(key, write, after)
     })
+  }
+
+  /**
+   * Stores rows that have different keys and need no validation, except those that are stored already. It is much
+   * cheaper than a `put` for each, but must be the only write of its transaction.
+   */
+  async putAll(rows: readonly KeyedRow[]): Promise<void> {
+    const keys = rows.map(({ key }) => encodeKey(this.#layout.rowKey(key)))
+    const [indexes, stored] = await Promise.all([this.#maintainedIndexes(), this.#hooks.getRows(keys)])
+    const changes = rows.flatMap(({ key, row: after }, at) => {
+      const before = valueOfRow(stored[at]!, {}) as AnyRow | undefined
+      return isDeepStrictEqual(before, after) ? [] : { key, before, after, write: tablePut(keys[at]!, after) }
+    })
+    await bufferRowChanges(this.reader, { layout: this.#layout, indexes }, changes)
   }
 
   update(values: unknown, change: (row: AnyRow) => unknown): Promise<AnyRow | undefined> {
@@ -117,26 +145,19 @@ export class TableTransaction implements TableState {
   }
 
   async #prefetchEntries({ before, after }: RowChange): Promise<void> {
-    const entries: Tuple[] = []
+    const entries: Key[] = []
     for (const index of await this.#maintainedIndexes()) {
       const added = index.unique ? this.#layout.entryKey(index, after) : null
-      if (Array.isArray(added) && !isSameTuple(added, this.#layout.entryKey(index, before))) entries.push(added)
+      if (typeof added === 'string' && added !== this.#layout.entryKey(index, before)) entries.push(added)
     }
-    if (entries.length > 0) await this.reader.getMany(entries)
+    if (entries.length > 0) await this.#hooks.getRows(entries)
   }
 
-  async #write(change: RowChange): Promise<void> {
+  async #write({ key, before, after }: RowChange): Promise<void> {
+    const stored = encodeKey(this.#layout.rowKey(key))
+    const write: ValueWrite = after === undefined ? { kind: 'delete', key: stored } : tablePut(stored, after)
     const indexes = await this.#maintainedIndexes()
-    const checks = indexes.map((index) => indexChanges(this.reader, this.#layout, index, change))
-    // If one check fails, the caller may catch that and commit, so no read of another may still be running.
-    await Promise.allSettled(checks)
-    const entries = await Promise.all(checks)
-    const key = encodeKey(this.#layout.rowKey(change.key))
-    const row: ValueWrite =
-      change.after === undefined
-        ? { kind: 'delete', key }
-        : { kind: 'put', key, codec: CODEC, value: encodeValue(change.after, CODEC) }
-    bufferChanges(this.reader, [{ write: row }, ...entries.flat()])
+    await bufferRowChanges(this.reader, { layout: this.#layout, indexes }, [{ key, before, after, write }])
   }
 
   /** The indexes in force when the attempt first needed them. It commits only at a version where they still are. */

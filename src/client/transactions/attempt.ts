@@ -47,6 +47,10 @@ export interface TransactionAttemptDeps {
 }
 
 export interface TransactionHooks extends Pick<TransactionAttemptDeps, 'core' | 'callOptions'> {
+  /** Like `getMany`, with stored keys and encoded values. */
+  getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]>
+  /** Returns the row that a read would return now. The attempt must have read or written its key. */
+  knownRow(key: Key): Row | null
   /** Buffers writes of distinct keys: all of them, or none if it throws. */
   buffer(writes: readonly ValueWrite[]): void
   /** Runs a write that must end before the transaction's callback returns. If it fails unnoticed, so does the commit. */
@@ -172,6 +176,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
     return {
       core: this.#deps.core,
       callOptions: this.#deps.callOptions,
+      getRows: (keys) => this.getRows(keys, false),
+      knownRow: (key) => this.#knownRow(key),
       buffer: (writes) => this.#buffer(writes),
       track: (call) => this.#trackWrite(call),
       beforeCommit: (check) => void this.#finalChecks.push(check),
@@ -226,6 +232,11 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const stored = await this.#track(() => this.reads.get(needed))
     const shown = showsDeadlines && own.some(expires) ? await this.#withDeadlines(own) : own
     return keys.map((key, index) => rowAfter(shown[index], stored.get(key) ?? null))
+  }
+
+  #knownRow(key: Key): Row | null {
+    const own = this.#writes.get(key)
+    return rowAfter(own, own === undefined || own.kind === 'increment' ? this.reads.known(key) : null)
   }
 
   /**

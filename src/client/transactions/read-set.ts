@@ -1,3 +1,4 @@
+import { assert } from '../../common/base/assert.js'
 import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
@@ -123,6 +124,13 @@ export class ReadSet {
     for (const key of keys) round.keys.add(key)
     await round.done
     return this.#rows
+  }
+
+  /** Returns the result of an earlier `get`. */
+  known(key: Key): Row | null {
+    const row = this.#rows.get(key)
+    assert(row !== undefined, 'the key has been read')
+    return row
   }
 
   /** Counts a scan as one read, however many pages and ranges it takes. */

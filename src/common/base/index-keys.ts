@@ -56,15 +56,12 @@ export function keyValues(fields: readonly string[], values: unknown, { isPrefix
       values,
       `an array with ${isPrefix ? 'leading' : 'the'} values of ${fields.join(', ')}`,
     )
-  return Array.from(values, (value: unknown, at) => {
+  return fields.slice(0, values.length).map((field, at) => {
+    const value: unknown = values[at]
     const element = isDate(value) ? value.getTime() : value
     if (isKeyElement(element)) return element
-    if (typeof value === 'string') throw new IllFormedTextError(fields[at]!, value)
-    throw invalidArgument(
-      `the field ${fields[at]}`,
-      value,
-      'a string, number, bigint, boolean, Date, Uint8Array or tuple',
-    )
+    if (typeof value === 'string') throw new IllFormedTextError(field, value)
+    throw invalidArgument(`the field ${field}`, value, 'a string, number, bigint, boolean, Date, Uint8Array or tuple')
   })
 }
 
@@ -116,6 +113,8 @@ function isDate(value: unknown): value is Date {
 }
 
 export function isKeyElement(value: unknown): value is TupleElement {
+  if (typeof value === 'string') return value.isWellFormed()
+  if (typeof value === 'number') return !Number.isNaN(value)
   try {
     encodeTuple([value as TupleElement])
     return value !== null

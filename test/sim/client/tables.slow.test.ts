@@ -4,6 +4,7 @@ import { ClientCore } from '../../../src/client/core.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { type Holdfast, outsideTransaction } from '../../../src/client/index.js'
+import { BATCH_ROWS } from '../../../src/client/tables/backfill.js'
 import { type MigrationProgress, table, UniqueViolationError } from '../../../src/client/tables/index.js'
 import { type SimulatedCluster, simulate } from '../../../src/testing/simulate.js'
 
@@ -272,8 +273,11 @@ describe('a migration', () => {
       const { db } = cluster
       const old = cluster.client()
       await oldUsers.migrate(old)
+      const last = BATCH_ROWS + 49
       await old.transaction((tx) =>
-        Promise.all(Array.from({ length: 150 }, (_, id) => oldUsers.in(tx).insert({ id, email: `u${id % 149}` }))),
+        Promise.all(
+          Array.from({ length: last + 1 }, (_, id) => oldUsers.in(tx).insert({ id, email: `u${id % last}` })),
+        ),
       )
       const stop = new AbortController()
       await expect(
@@ -282,18 +286,18 @@ describe('a migration', () => {
       await expect(users.in(db).index.byEmail.get(['u0'])).rejects.toThrow('is not completely built')
       await oldUsers.in(old).put({ id: 5, email: 'changed' })
       // This duplicate of row 0 has not been indexed, so deleting it must leave the entry alone.
-      await oldUsers.in(old).delete([149])
+      await oldUsers.in(old).delete([last])
       const progress: MigrationProgress[] = []
       await Promise.all(
         [0, 1].map(() => users.migrate(cluster.client(), { onProgress: (each) => progress.push(each) })),
       )
       expect(progress.filter(({ index }) => index === 'byEmail').map(({ phase, rows }) => `${phase} ${rows}`)).toEqual([
         'waiting 0',
-        'building 149',
-        'ready 149',
+        `building ${last}`,
+        `ready ${last}`,
       ])
       const ids = await idsOf(users.in(db).index.byEmail.scan())
-      expect([ids.length, ids[0], ids[1], await countKeys(db, 'index')]).toEqual([149, 5, 0, 149])
+      expect([ids.length, ids[0], ids[1], await countKeys(db, 'index')]).toEqual([last, 5, 0, last])
     }),
   )
 
@@ -335,16 +339,33 @@ describe('a migration', () => {
   )
 
   it(
+    'indexes large rows in small transactions',
+    simulated(async ({ db }) => {
+      await oldUsers.migrate(db)
+      for (let id = 0; id < 8; id++) await oldUsers.in(db).put({ id, email: `u${id}`, city: 'x'.repeat(400_000) })
+      const built = [0]
+      await users.migrate(db, {
+        onProgress: ({ index, phase, rows }) => index === 'byEmail' && phase === 'building' && built.push(rows),
+      })
+      expect(built.at(-1)).toBe(8)
+      expect(Math.max(...built.slice(1).map((rows, at) => rows - built[at]!))).toBeLessThanOrEqual(3)
+    }),
+  )
+
+  it(
     'names both duplicates of a unique index, and leaves nothing behind',
     simulated(async ({ db }) => {
       await oldUsers.migrate(db)
+      const last = BATCH_ROWS + 1
       await db.transaction((tx) =>
-        Promise.all(Array.from({ length: 102 }, (_, id) => oldUsers.in(tx).insert({ id, email: `u${id % 101}` }))),
+        Promise.all(
+          Array.from({ length: last + 1 }, (_, id) => oldUsers.in(tx).insert({ id, email: `u${id % last}` })),
+        ),
       )
       await expect(users.migrate(db)).rejects.toThrow(
-        'the rows [0] and [101] of table users have the same values in the unique index byEmail',
+        `the rows [0] and [${last}] of table users have the same values in the unique index byEmail`,
       )
-      await oldUsers.in(db).insert({ id: 200, email: 'u0' })
+      await oldUsers.in(db).insert({ id: last + 1, email: 'u0' })
       expect([await countKeys(db, 'index'), await countKeys(db, 'schema')]).toEqual([0, 1])
     }),
   )
