@@ -5,14 +5,13 @@ import type { Codec, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { importRows } from '../data/import-rows.js'
+import { IMPORT_CONCURRENCY_DEFAULT, importRows } from '../data/import-rows.js'
 import { type ClusterOptions, integer } from '../input/arguments.js'
 import { codecOption } from '../input/values.js'
 import { startProgress } from '../output/progress.js'
 import { inputOf, writeJson, writeLine } from '../output/terminal.js'
 
 const IMPORT_TIMEOUT_MS = 30_000
-const CONCURRENCY_DEFAULT = 512
 const CONCURRENCY_MAX = 4_096
 
 interface ImportCommandOptions extends ClusterOptions {
@@ -42,9 +41,9 @@ the import. A bucket's value is stored only with all its parts. The rows of apps
     .addOption(codecOption('msgpack'))
     .option(
       '--concurrency <n>',
-      'number of concurrent puts',
+      'number of rows written at once',
       integer({ min: 1, max: CONCURRENCY_MAX }),
-      CONCURRENCY_DEFAULT,
+      IMPORT_CONCURRENCY_DEFAULT,
     )
     .action(async (file: string, options: ImportCommandOptions) => {
       const source = await openSource(file, context)

@@ -1,11 +1,12 @@
 import { decodeKey, encodeKey, isStoredKey } from '../../src/client/data/keys.js'
 import type { Codec, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { type RowText, readRows } from '../input/json-rows.js'
-import { type ImportWrite, ImportWriter } from './import-writer.js'
+import { readRows } from '../input/json-rows.js'
+import { ImportPipeline } from './import-pipeline.js'
+import { ImportWriter } from './import-writer.js'
 import { parseRow } from './rows.js'
 
-const BYTES_IN_FLIGHT_MAX = 16 * 1024 * 1024
+export const IMPORT_CONCURRENCY_DEFAULT = 2_000
 /** Number of keys that are remembered to detect duplicates; about 100 bytes each. */
 const KEYS_COMPARED_MAX = 1_000_000
 
@@ -13,7 +14,7 @@ export interface ImportOptions {
   /** Names the input in errors. */
   readonly name: string
   readonly codec: Codec
-  /** Maximum number of concurrent puts. */
+  /** Maximum number of rows that are being written at once. */
   readonly concurrency: number
   readonly onProgress: (done: { readonly bytes: number; readonly rows: number }) => void
 }
@@ -29,8 +30,8 @@ export interface ImportResult {
 }
 
 /**
- * Writes all rows of a stream of JSON with concurrent puts. After the first failure it sends no more rows, waits for
- * the puts in flight, and throws that failure with its line number. An import is safe to repeat.
+ * Writes all rows of a stream of JSON in batches. After the first failure it sends no more rows, waits for the batches
+ * in flight, and throws that failure with its line number. An import is safe to repeat.
  */
 export async function importRows(
   db: Holdfast,
@@ -38,51 +39,43 @@ export async function importRows(
   options: ImportOptions,
 ): Promise<ImportResult> {
   const keys = new DuplicateCounter()
-  const limiter = new PutLimiter(options.concurrency)
-  const writer = new ImportWriter(db)
-  let rows = 0
+  const pipeline = new ImportPipeline(options.concurrency)
+  const writers = new ImportWriter(db)
   let skipped = 0
   let expired = 0
   let bytes = 0
-  let failure: unknown = null
-  const put = async (write: ImportWrite, stored: string, source: RowText): Promise<void> => {
-    try {
-      await write.run()
-      rows += 1
-    } catch (error) {
-      failure ??= atLine(error, source.line)
-    } finally {
-      limiter.release(stored, source.text.length)
-    }
-  }
+  let inputFailure: unknown = null
   const counted = countBytes(input, (count) => {
+    // A pipe may now pause for any time, so the rows must not wait for more.
+    pipeline.flush()
     bytes += count
-    options.onProgress({ bytes, rows })
+    options.onProgress({ bytes, rows: pipeline.written })
   })
   try {
     for await (const source of readRows(counted, options.name)) {
-      if (failure !== null) break
-      const row = parseRow(source, options.codec)
-      const stored = encodeKey(row.key)
+      if (pipeline.hasFailed) break
+      const parsed = parseRow(source, options.codec)
+      const key = encodeKey(parsed.key)
       // A tuple may have been given as its stored bytes.
-      const write = writer.writeOf(isStoredKey(row.key) ? { ...row, key: decodeKey(stored) } : row)
-      if (write === null) {
+      const row = isStoredKey(parsed.key) ? { ...parsed, key: decodeKey(key) } : parsed
+      const writer = writers.writerOf(row, key)
+      if (writer === null) {
         skipped += 1
         continue
       }
-      keys.add(stored)
+      keys.add(key)
       if (row.expiresAt !== undefined && row.expiresAt <= Date.now()) expired += 1
-      await limiter.acquire(stored, source.text.length)
-      const written = put(write, stored, source)
-      if (write.isOrdered) await written
+      while (!pipeline.maybeAdd({ row, key, line: source.line, writer })) await pipeline.makeRoom()
+      if (writer.isOrdered) await pipeline.drain()
     }
-    writer.finish()
+    writers.finish()
   } catch (error) {
-    failure ??= error
+    inputFailure = error
   }
-  await limiter.drain()
-  if (failure !== null) throw withProgress(failure, rows)
-  return { rows, replaced: keys.duplicates, skipped, expired }
+  await pipeline.drain()
+  const failure = pipeline.failure ?? inputFailure
+  if (failure !== null) throw withProgress(failure, pipeline.written)
+  return { rows: pipeline.written, replaced: keys.duplicates, skipped, expired }
 }
 
 class DuplicateCounter {
@@ -105,58 +98,9 @@ async function* countBytes(
   }
 }
 
-function atLine(error: unknown, line: number): unknown {
-  if (!(error instanceof HoldfastError)) return error
-  return new HoldfastError(error.code, `line ${line}: ${error.message}`, { cause: error })
-}
-
 function withProgress(error: unknown, rows: number): unknown {
   if (!(error instanceof HoldfastError)) return error
   return new HoldfastError(error.code, `${error.message}. ${rows} rows were written before the import stopped`, {
     cause: error,
   })
-}
-
-/**
- * Limits the number and total size of concurrent puts. It admits only one put per key at a time, so that the last line
- * with a key wins. Only one caller may wait on it at a time.
- */
-class PutLimiter {
-  readonly #keys = new Set<string>()
-  readonly #countMax: number
-  #bytes = 0
-  #onRelease: (() => void) | null = null
-
-  constructor(countMax: number) {
-    this.#countMax = countMax
-  }
-
-  async acquire(key: string, bytes: number): Promise<void> {
-    while (!this.#hasCapacity(key, bytes)) await this.#nextRelease()
-    this.#keys.add(key)
-    this.#bytes += bytes
-  }
-
-  #hasCapacity(key: string, bytes: number): boolean {
-    if (this.#keys.size === 0) return true
-    return !this.#keys.has(key) && this.#keys.size < this.#countMax && this.#bytes + bytes <= BYTES_IN_FLIGHT_MAX
-  }
-
-  release(key: string, bytes: number): void {
-    this.#keys.delete(key)
-    this.#bytes -= bytes
-    const onRelease = this.#onRelease
-    this.#onRelease = null
-    onRelease?.()
-  }
-
-  async drain(): Promise<void> {
-    while (this.#keys.size > 0) await this.#nextRelease()
-  }
-
-  #nextRelease(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#onRelease = resolve
-    })
-  }
 }

@@ -1,20 +1,25 @@
 import { Buffer } from 'node:buffer'
-import { encodeKey } from '../../src/client/data/keys.js'
+import { parseHeadKey } from '../../src/client/buckets/stored-rows.js'
 import { decodeValue } from '../../src/client/data/values.js'
+import { HoldfastClient } from '../../src/client/holdfast.js'
 import type { Holdfast } from '../../src/client/index.js'
 import type { TableDescriptor } from '../../src/client/tables/descriptor.js'
+import type { Tuple } from '../../src/client/tables/layout.js'
 import { StoredTables } from '../../src/client/tables/stored-tables.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { assertNever } from '../../src/common/base/assert.js'
+import type { Key } from '../../src/common/base/ids.js'
 import { LargeValueImport } from './import-large-values.js'
 import { kindOf } from './row-kinds.js'
 import { type StoredRow, ttlOptionOf } from './rows.js'
 import { appRowError, expectWritable } from './write-guard.js'
 
-export interface ImportWrite {
-  /** Whether the next line must wait for this write. */
-  readonly isOrdered: boolean
-  run(): Promise<unknown>
+/** Writes the rows that can share a batch. */
+export interface RowWriter {
+  /** Set if the next line must wait for this write. */
+  readonly isOrdered?: boolean
+  /** Writes rows with different keys: all of them, or none. */
+  write(rows: readonly StoredRow[]): Promise<unknown>
 }
 
 /** Writes each imported row in the way that keeps the invariants of its kind. */
@@ -22,6 +27,9 @@ export class ImportWriter {
   readonly #db: Holdfast
   readonly #tables: StoredTables
   readonly #largeValues: LargeValueImport
+  /** By the start key of the range, if that is known. A batch across ranges would need a two-phase commit. */
+  readonly #rangeWriters = new Map<Key | undefined, RowWriter>()
+  readonly #tableWriters = new Map<string, RowWriter>()
 
   constructor(db: Holdfast) {
     this.#db = db
@@ -29,30 +37,32 @@ export class ImportWriter {
     this.#largeValues = new LargeValueImport(db)
   }
 
-  /** Returns null for a row that must not be copied. */
-  writeOf(row: StoredRow): ImportWrite | null {
-    const found = kindOf(row)
+  /** `key` is the row's stored key. Returns null for a row that must not be copied. */
+  writerOf(row: StoredRow, key: Key): RowWriter | null {
+    const found = kindOf(row, key)
     switch (found.kind) {
       case 'plain':
-        return concurrent(() => expectWritable(this.#db, row.key).then(() => this.#put(row)))
+        // A plain row can damage a bucket only by replacing a head.
+        if (parseHeadKey(row.key) === null) return this.#rangeWriterOf(key)
+        return { write: () => expectWritable(this.#db, row.key).then(() => this.#put([row])) }
       case 'smallValue':
-        return concurrent(() => this.#put(row))
+        return this.#rangeWriterOf(key)
       case 'largeValue':
         return ordered(async () => this.#largeValues.addHead(found.value, row))
       case 'upload':
-        if (!this.#largeValues.hasHeadOf(found.upload)) return concurrent(() => this.#putWithoutHead(row))
+        if (!this.#largeValues.hasHeadOf(found.upload)) return { write: () => this.#putWithoutHead(row) }
         return ordered(() => this.#largeValues.addRow(found.upload, row.value))
       case 'tableDescriptor':
         return ordered(() => this.#tables.create(found.table, descriptorOf(row)))
       case 'tableRow':
-        return concurrent(() =>
-          this.#tables.put({ ...found, row: tableValueOf(row) }, { overwrite: true, dryRun: false }),
-        )
+        return this.#tableWriters.getOrInsertComputed(found.table, (table) => ({
+          write: (rows) => this.#tables.putAll(table, rows.map(tableRowOf)),
+        }))
       case 'tableDerived':
       case 'lock':
         return null
       case 'app':
-        return ordered(() => Promise.reject(appRowError(encodeKey(row.key))))
+        return ordered(() => Promise.reject(appRowError(key)))
       default:
         return assertNever(found)
     }
@@ -63,8 +73,15 @@ export class ImportWriter {
     this.#largeValues.expectComplete()
   }
 
-  #put(row: StoredRow): Promise<unknown> {
-    return this.#db.put(row.key, row.value, { codec: row.codec, raw: true, ...ttlOptionOf(row) })
+  #rangeWriterOf(key: Key): RowWriter {
+    const range = HoldfastClient.coreOf(this.#db)?.rangeAt(key)
+    return this.#rangeWriters.getOrInsertComputed(range?.start, () => ({ write: (rows) => this.#put(rows) }))
+  }
+
+  #put(rows: readonly StoredRow[]): Promise<unknown> {
+    return this.#db.batch(
+      rows.map((row) => ({ put: row.key, value: row.value, codec: row.codec, raw: true, ...ttlOptionOf(row) })),
+    )
   }
 
   /** The row is either garbage that a sweep will delete, or ordinary data. It must not change a value that is stored. */
@@ -75,12 +92,16 @@ export class ImportWriter {
       const addsTtl = existing.expiresAt === undefined && row.expiresAt !== undefined
       if (!isSameValue || addsTtl) await expectWritable(this.#db, row.key)
     }
-    await this.#put(row)
+    await this.#put([row])
   }
 }
 
-const concurrent = (run: ImportWrite['run']): ImportWrite => ({ isOrdered: false, run })
-const ordered = (run: ImportWrite['run']): ImportWrite => ({ isOrdered: true, run })
+const ordered = (write: RowWriter['write']): RowWriter => ({ isOrdered: true, write })
+
+function tableRowOf(row: StoredRow): { readonly key: Tuple; readonly row: unknown } {
+  const [_tag, _table, _section, ...key] = row.key as Tuple
+  return { key, row: tableValueOf(row) }
+}
 
 function tableValueOf({ value, codec, expiresAt }: StoredRow): unknown {
   if (expiresAt !== undefined) throw invalidArgument('"expiresAt"', expiresAt, 'none, because a table has no TTLs')

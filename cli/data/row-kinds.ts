@@ -30,8 +30,7 @@ export type RowKind =
 
 const LOCK_HOLDER = /^[0-9a-z]{24}$/
 
-export function kindOf(row: StoredRow): RowKind {
-  const stored = encodeKey(row.key)
+export function kindOf(row: StoredRow, stored = encodeKey(row.key)): RowKind {
   if (contains(APP_ROWS_SPAN, stored)) return { kind: 'app' }
   if (isWaiterKey(stored) || isLock(row)) return { kind: 'lock' }
   return tableKindOf(row) ?? bucketKindOf(row) ?? { kind: 'plain' }

@@ -6,6 +6,8 @@ import { decodeText, strictDecoder } from '../../src/common/process/user-text.js
 
 /** Maximum length of a row: enough for the largest key and value, in base64 or with escapes. */
 export const ROW_BYTES_MAX = 8 * 1024 * 1024
+/** A longer line is not parsed whole, because its limits must be checked before its values are built. */
+const WHOLE_ROW_LENGTH_MAX = 64 * 1024
 const NEWLINE = 10
 const EXPECTED = `expected an object with key and value, as in {"key":"a","value":1}, or an array of them. \
 Convert CSV with the header key,value first, as with \`mlr --icsv --ojsonl --infer-none cat FILE\``
@@ -28,6 +30,20 @@ export async function* readRows(chunks: AsyncIterable<Uint8Array>, name: string)
     }
   }
   finder.end()
+}
+
+/** Divides a line that has exactly one object, as most lines do. Returns null for any other. */
+function findWholeRow(line: string): Record<'before' | 'row' | 'after', string> | null {
+  const from = line.indexOf('{')
+  const to = line.lastIndexOf('}') + 1
+  if (from < 0 || to <= from || line.length > WHOLE_ROW_LENGTH_MAX) return null
+  const row = line.slice(from, to)
+  try {
+    JSON.parse(row)
+    return { before: line.slice(0, from), row, after: line.slice(to) }
+  } catch {
+    return null
+  }
 }
 
 /** Lets a streaming parser check the syntax, and keeps the text of each row, because parsed values have lost digits. */
@@ -53,14 +69,24 @@ class RowFinder {
   /** Reads a line, or a part of one. */
   *read(bytes: Uint8Array): Generator<RowText> {
     const text = this.#decode(bytes, { stream: true })
-    // Each piece ends at a closing brace, so a row can end only where a piece does.
+    const whole = this.#row === null ? findWholeRow(text) : null
+    if (whole === null) yield* this.#readPieces(text)
+    else {
+      // The streaming parser is several times slower than JSON.parse, so it checks only what surrounds this row.
+      if (this.#readPiece(`${whole.before}{}`) !== null) yield { text: whole.row, line: this.#line }
+      if (whole.after !== '\n') yield* this.#readPieces(whole.after)
+    }
+    if (bytes.at(-1) === NEWLINE) this.#line += 1
+  }
+
+  /** Each piece ends at a closing brace, so a row can end only where a piece does. */
+  *#readPieces(text: string): Generator<RowText> {
     for (let from = 0; from < text.length;) {
       const to = text.indexOf('}', from) + 1 || text.length
       const row = this.#readPiece(text.slice(from, to))
       if (row !== null) yield row
       from = to
     }
-    if (bytes.at(-1) === NEWLINE) this.#line += 1
   }
 
   end(): void {

@@ -153,7 +153,7 @@ describe('import', () => {
     expect((await cli.run(['import', '--json'], input)).json).toMatchObject([{ rows: 2 }])
   })
 
-  it('limits the number of simultaneous puts', async () => {
+  it('limits the number of rows that are written at once', async () => {
     let open = 0
     let openMax = 0
     cli.cluster.put = async () => {
@@ -225,17 +225,18 @@ describe('import', () => {
     expect(exit).toBe(2)
   })
 
-  it('stops at the first failed put, and reports its line and error code', async () => {
-    const put = cli.cluster.put.bind(cli.cluster)
+  it('stops at the first failed batch, and reports its first line and the error code', async () => {
+    const batch = cli.cluster.batch.bind(cli.cluster)
     let calls = 0
-    cli.cluster.put = (key, value, options) => {
+    cli.cluster.batch = (puts) => {
       calls += 1
-      return calls === 3 ? Promise.reject(new HoldfastError('DISK_FULL', 'no space')) : put(key, value, options)
+      return calls === 3 ? Promise.reject(new HoldfastError('DISK_FULL', 'no space')) : batch(puts)
     }
     const { exit, err } = await cli.run(['import', rowsFile(many), '--concurrency', '4'])
-    expect(err).toMatch(/line 3: no space\. \d rows were written before the import stopped \(DISK_FULL\)/)
+    const { size } = cli.cluster.rows
+    expect(err).toContain(`line ${size + 1}: no space. ${size} rows were written before the import stopped (DISK_FULL)`)
     expect(exit).toBe(3)
-    expect(calls).toBeLessThan(12)
+    expect(calls).toBe(3)
   })
 })
 

@@ -54,6 +54,11 @@ export class MemoryCluster implements Cluster {
     return { version: this.#version }
   }
 
+  /** Only puts are supported. */
+  async batch(puts: readonly (PutOptions & { readonly put: KeyInput; readonly value: unknown })[]): Promise<void> {
+    await Promise.all(puts.map(({ put, value, ...options }) => this.put(put, value, options)))
+  }
+
   #check(stored: Key, { ifVersion, ifAbsent }: ConditionOptions): void {
     const version = this.rows.get(stored)?.version ?? 0
     const wanted = ifAbsent === true || ifVersion === null ? 0 : ifVersion
