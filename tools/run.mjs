@@ -78,6 +78,7 @@ const tasks = {
         program: 'bench/store/transactions.js',
       },
       'slow-disk': { about: 'puts with a delay added to every sync', program: 'bench/store/slow-disk.js' },
+      bulk: { about: 'the CPU time per row of imports, indexes and deleteRange', program: 'bench/store/bulk.js' },
       large: { about: 'YCSB on data ten times the caches, against bare LevelDB', program: 'bench/store/large.js' },
       failover: { about: 'how long writes pause when nodes fail', program: 'bench/cluster/failover.js' },
       ranges: { about: 'the cost of splits and of many ranges', program: 'bench/cluster/ranges.js' },
