@@ -455,6 +455,7 @@ const SERVER_PORTS: readonly string[] = [
   'src/client/connect.ts',
   'src/client/connections.ts',
   'src/client/credentials.ts',
+  'src/client/heap-limits.ts',
   'src/client/index.ts',
   'src/client/init.ts',
   'src/client/real-ports.ts',
