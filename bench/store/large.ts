@@ -25,6 +25,7 @@ interface Settings {
   readonly seconds: number
   readonly concurrency: number
   readonly cacheBytes: number
+  readonly 'gets-only': boolean
 }
 
 interface Result extends Measurement {
@@ -91,7 +92,7 @@ class LargeBenchmark {
     const data = this.#data
     const gets = await this.#measure('cold gets after compaction', this.#get)
     const scan = () => data.scan(this.#db, data.uniformRow(), SCAN_ROWS_MAX)
-    const scans = await this.#measure(`cold scans of ${SCAN_ROWS_MAX} rows`, scan)
+    const scans = await this.#maybeMeasureScans('cold', scan)
     await this.restart('SIGTERM')
     await waitForCompaction(this.#nodes[0]!)
     await Promise.all(this.#nodes.map((node) => node.kill('SIGTERM')))
@@ -100,7 +101,7 @@ class LargeBenchmark {
     printRatio('cold gets right after the load to bare seeks', earlyGets, bare.seeks)
     printRatio('cold gets after compaction to bare seeks', gets, bare.seeks)
     printRatio('cold gets after compaction to bare getMany', gets, bare.lookups)
-    printRatio('cold scans to bare scans', scans, bare.scans)
+    if (scans !== null && bare.scans !== null) printRatio('cold scans to bare scans', scans, bare.scans)
   }
 
   async runWorkloads(): Promise<void> {
@@ -126,7 +127,7 @@ class LargeBenchmark {
     await this.#get()
   }
 
-  async #measureBare(): Promise<Record<'seeks' | 'scans' | 'lookups', Result>> {
+  async #measureBare(): Promise<{ seeks: Result; scans: Result | null; lookups: Result }> {
     const data = this.#data
     const bare = await BareLevel.open(join(this.#nodes[0]!.directory, 'state'), storageSizes(this.#settings))
     const keys: Uint8Array[] = []
@@ -141,13 +142,22 @@ class LargeBenchmark {
     try {
       return {
         seeks: await this.#measure('bare seeks', seek, { cpu }),
-        scans: await this.#measure(`bare scans of ${SCAN_ROWS_MAX} rows`, scan, { cpu }),
+        scans: await this.#maybeMeasureScans('bare', scan, { cpu }),
         // This comes last, because point lookups make LevelDB compact the tables that they miss.
         lookups: await this.#measure('bare getMany of known versions, per key', getMany, { cpu, per: GET_MANY_KEYS }),
       }
     } finally {
       await bare.level.close()
     }
+  }
+
+  async #maybeMeasureScans(
+    kind: string,
+    scan: () => Promise<unknown>,
+    options?: MeasureOptions,
+  ): Promise<Result | null> {
+    if (this.#settings['gets-only']) return null
+    return this.#measure(`${kind} scans of ${SCAN_ROWS_MAX} rows`, scan, options)
   }
 
   /** Measures a closed loop in which each call of `run` counts as `per` operations. */
@@ -186,7 +196,7 @@ await runCommand(
       cache: { value: 128, min: 16, max: 4_096, about: 'cache size of each node in MiB' },
       seconds: { value: 5, min: 1, max: 120, about: 'duration of each measurement' },
       concurrency: { value: 128, min: 1, max: 1_024, about: 'number of concurrent requests' },
-      'cold-only': 'measure only cold reads, without YCSB and the last restart',
+      'gets-only': 'measure only cold gets, without scans, YCSB and the last restart',
       build: BUILD_SETTING,
     },
     secondsMax: ({ rows, seconds }) => 900 + rows / 200 + 30 * seconds,
@@ -210,7 +220,7 @@ await runCommand(
     const earlyGets = await benchmark.loadAndGet()
     printMemory('while loading')
     await benchmark.compareColdReads(earlyGets)
-    if (!settings['cold-only']) await benchmark.runWorkloads()
+    if (!settings['gets-only']) await benchmark.runWorkloads()
     printMemory('while serving')
     printTable(
       ['workload', 'per second', 'before the warm-up', 'p50 ms', 'p99 ms', 'CPU µs each'],
@@ -223,7 +233,7 @@ await runCommand(
         row.cpuUs,
       ]),
     )
-    if (!settings['cold-only']) await benchmark.restart('SIGKILL')
+    if (!settings['gets-only']) await benchmark.restart('SIGKILL')
     await sendResults<LargeResults>(benchmark.results)
     return null
   },
