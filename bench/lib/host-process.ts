@@ -16,7 +16,15 @@ export async function startHost(
     module,
   }: {
     name: string
-    module: 'auctions' | 'betting' | 'workflows' | 'flux' | 'serverless' | 'subscriptions' | 'subscriptions-renamed'
+    module:
+      | 'auctions'
+      | 'betting'
+      | 'workflows'
+      | 'flux'
+      | 'metering'
+      | 'serverless'
+      | 'subscriptions'
+      | 'subscriptions-renamed'
   },
 ): Promise<{ app: App; pid: number; child: ChildProcess; host: string }> {
   const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address).join()
