@@ -1,6 +1,5 @@
 import { z } from 'zod'
-import { type App, collection, type Entity, entity, RejectedError } from '../../../../src/app/index.js'
-import { type SimulatedCluster, type SimulatedHost, simulate } from '../../../../src/testing/index.js'
+import { collection, entity, RejectedError } from '../../../../src/app/index.js'
 
 export interface Payment {
   readonly id: string
@@ -55,20 +54,3 @@ export const Wallet = entity(
     views: { cents: (state) => state.cents },
   },
 )
-
-export const APP = 'test'
-
-export interface Site {
-  readonly cluster: SimulatedCluster
-  readonly host: SimulatedHost
-  readonly app: App
-}
-
-export async function withHost(entities: Entity[], scenario: (site: Site) => Promise<void>): Promise<void> {
-  const cluster = simulate({ seed: 1, nodes: 1 })
-  const run = async () => {
-    const host = await cluster.host({ name: APP, entities })
-    await scenario({ cluster, host, app: await cluster.app({ name: APP }) })
-  }
-  await cluster.run(run, { timeout: '30d' })
-}

@@ -78,16 +78,25 @@ export interface ReadContext<S> {
   readonly nowMs: number
 }
 
-/** The option `reads`, for the commands `C` and the timers named `Timer`. @inline */
+/**
+ * The option `reads`, for the commands `C` and the timers named `Timer`.
+ *
+ * The compiler infers from top to bottom, so above `commands` it does not know them. An argument without a type then gets
+ * one that says so. It also checks a call once before it has inferred `C`, and must then accept any function.
+ * @inline
+ */
 export type Reads<S, C, Timer extends string> = {
-  readonly [Name in NoInfer<keyof C | Timer>]?: (
-    ctx: ReadContext<NoInfer<S>>,
-    ...args: Name extends keyof C ? ArgumentsOnceKnown<C, Name> : [key: string]
-  ) => readonly RowRef[]
+  readonly [Name in NoInfer<keyof C | Timer>]?:
+    | ((ctx: ReadContext<NoInfer<S>>, ...args: ReadArguments<C, Name>) => readonly RowRef[])
+    | (string extends keyof C ? { readonly call: unknown } : never)
 }
 
-/** The compiler infers from top to bottom. Above `commands`, it would report `never` for an argument without a type. */
-type ArgumentsOnceKnown<C, Name extends keyof C> = string extends keyof C ? never[] : Arguments<C[Name]>
+/** @inline */
+type ReadArguments<C, Name> = string extends keyof C
+  ? { readonly 'write reads below commands, so that its arguments are known': never }[]
+  : Name extends keyof C
+    ? Arguments<C[Name]>
+    : [key: string]
 
 /** The values of a row's `Fields`. @inline */
 export type KeyOf<Row, Fields> = { readonly [At in keyof Fields]: Row[Fields[At] & keyof Row] }

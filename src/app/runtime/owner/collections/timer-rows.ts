@@ -1,5 +1,5 @@
 /** Gets the rows for an entity's timers: for those that have `reads`, and for the sweeps of expired rows. */
-import { maybeExpireRows, Sweep } from '../../../model/entity/collections/expiry.js'
+import { maybeExpireRows, Sweep, trimForSweep } from '../../../model/entity/collections/expiry.js'
 import { HANDLER_ROWS_MAX, LISTED_BYTES_MAX } from '../../../model/entity/collections/limits.js'
 import { ReadPlan } from '../../../model/entity/collections/reads.js'
 import { type Address, isQueue } from '../../../model/entity/collections/rows.js'
@@ -75,8 +75,8 @@ export class TimerRows {
     for (;;) {
       const sweep = new Sweep(queue, machine.positions, load)
       if (load.hasAll(sweep.addresses)) return () => sweep.take(machine, nowMs)
-      if (this.#mustWaitFor(machine, { needed: sweep.addresses, bytesMax: Number.POSITIVE_INFINITY }, nowMs))
-        return null
+      const wanted = { needed: sweep.addresses, bytesMax: Number.POSITIVE_INFINITY, trim: trimForSweep }
+      if (this.#mustWaitFor(machine, wanted, nowMs)) return null
     }
   }
 
