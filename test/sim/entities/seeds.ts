@@ -4,6 +4,7 @@ const upTo = (count: number): readonly number[] => Array.from({ length: count },
 export const suites = {
   transactions: { seeds: upTo(60), program: new URL('../transactions/worker.js', import.meta.url) },
   entities: { seeds: upTo(80), program: new URL('./worker.js', import.meta.url) },
+  collections: { seeds: upTo(60), program: new URL('../collections/worker.js', import.meta.url) },
   workflows: { seeds: upTo(60), program: new URL('../workflows/worker.js', import.meta.url) },
   functions: { seeds: upTo(70), program: new URL('../functions/worker.js', import.meta.url) },
   delays: { seeds: upTo(60), program: new URL('../delays/worker.js', import.meta.url) },
