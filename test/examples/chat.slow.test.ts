@@ -1,7 +1,7 @@
 // The chat of the guide "Data that grows", in React and against a real server.
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
-import config, { Marker, Message } from '../../docs/snippets/lists/chat.js'
+import config, { Marker, Room } from '../../docs/snippets/lists/chat.js'
 import { useChat, useUnreadBadge } from '../../docs/snippets/lists/chat-page.js'
 import { createApp, type RunningApp } from '../../src/app/index.js'
 import { connect } from '../../src/browser/index.js'
@@ -16,7 +16,7 @@ beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   const options = {
     name: 'chat',
-    entities: [Message, Marker],
+    entities: [Room, Marker],
     http: '127.0.0.1:0',
     watchdogTimeout: 0,
     timeout: '1m',
@@ -31,7 +31,7 @@ afterAll(async () => {
 /** Posts this many messages, and returns their texts. */
 async function fill(room: string, count: number): Promise<string[]> {
   const texts = upTo(count).map((n) => String(n).padEnd(100, '.'))
-  await Promise.all(texts.map((text, n) => app.entity(Message, `bob:${room}-${n}`).post(room, text)))
+  await Promise.all(texts.map((text) => app.entity(Room, room).as('bob').post(text)))
   return texts
 }
 
@@ -55,13 +55,22 @@ it('scrolls back to the first message while new ones arrive, and shows each once
     await expect.poll(() => page().rows.at(-1)!.text).toBe(text)
   }
   const { rows } = page()
-  expect(rows.map(({ text }) => text).sort()).toEqual(posted.sort())
-  expect(rows).toEqual(rows.toSorted((a, b) => a.sentAt - b.sentAt))
+  expect(rows.map(({ text }) => text)).toEqual(posted)
   expect(rows.at(-1)!.author).toBe('ann')
 })
 
+it('shows an edit, which only the author may make', async () => {
+  const room = app.entity(Room, 'drafts')
+  const seq = await room.as('bob').post('Helo')
+  const page = openPage('drafts')
+  await expect.poll(() => page().rows[0]?.text).toBe('Helo')
+  await expect(room.as('ann').edit(seq, 'Bye')).rejects.toThrow('NOT_YOURS')
+  await room.as('bob').edit(seq, 'Hello')
+  await expect.poll(() => page().rows.map(({ text }) => text)).toEqual(['Hello'])
+})
+
 it('counts unread messages up to 99, and starts again once they are read', async () => {
-  const post = (id: string) => app.entity(Message, `bob:${id}`).post('news', id)
+  const post = (text: string) => app.entity(Room, 'news').as('bob').post(text)
   await fill('news', 99)
   const page = openPage('news')
   await expect.poll(() => page().badge).toBe('99')

@@ -1,6 +1,6 @@
 // The guide "A private chat", with real pages on virtual time.
 import { expect, it } from 'vitest'
-import config, { deleteMessages, Message, Room } from '../../docs/snippets/realtime/private-chat.js'
+import config, { Messages, Room } from '../../docs/snippets/realtime/private-chat.js'
 import { showRoom } from '../../docs/snippets/realtime/private-chat-page.js'
 import type { Client } from '../../src/browser/index.js'
 import { codeOf, SocketWorld } from '../app/http/socket/fixtures.js'
@@ -15,11 +15,8 @@ function openPage(world: SocketWorld, user: string) {
   return { room: client.entity('room', 'plans'), lines }
 }
 
-/** Messages have a host of their own, which a test can stop. */
 function inAnnsRoom(body: (world: SocketWorld, ann: Page) => Promise<void>): Promise<void> {
-  return scenario({ modules: [Message] }, async (fixture) => {
-    await fixture.cluster.host({ name: 'test', modules: [Room, deleteMessages] })
-    await fixture.app.index(Message, 'history').ready()
+  return scenario({ modules: [Room] }, async (fixture) => {
     await fixture.app.entity(Room, 'plans').as('ann').create()
     const world = new SocketWorld(fixture, { expose: config.expose })
     await world.startServer()
@@ -65,23 +62,16 @@ it('a member who is kicked cannot post at once, reads nothing five seconds later
     expect(ann.lines.at(-1)).toBe('online: ann')
   }))
 
-it('deleting the room deletes all its messages, including one that is still on its way', () =>
+it('whoever takes the name of a deleted room sees none of its messages', () =>
   inAnnsRoom(async (world, ann) => {
-    const { app, hosts } = world.fixture
+    const { app } = world.fixture
+    const count = () => app.index(Room, Messages).count({ prefix: ['plans'] })
     await Promise.all(upTo(210).map((number) => app.entity(Room, 'plans').as('ann').post(`${number}`)))
-    await world.sleep(2_000)
-    expect(await app.index(Message, 'history').count()).toBe(210)
-    hosts[0]!.crash()
-    await ann.room.post('Late')
+    expect(await count()).toBe(210)
     await ann.room.remove()
+    expect(await count()).toBe(0)
+    await app.entity(Room, 'plans').as('eve').create()
+    const eve = openPage(world, 'eve')
     await world.sleep(1_000)
-    await hosts[0]!.restart()
-    await world.sleep(10_000)
-    expect(await app.index(Message, 'history').count()).toBe(0)
-  }))
-
-it('nobody can take over the name of a deleted room', () =>
-  inAnnsRoom(async (world, ann) => {
-    await ann.room.remove()
-    expect(await codeOf(openPage(world, 'eve').room.create())).toBe('NAME_TAKEN')
+    expect(eve.lines.filter((line) => line.startsWith('messages'))).toEqual(['messages: '])
   }))

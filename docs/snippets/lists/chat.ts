@@ -1,31 +1,28 @@
-import { defineApp, entity, expose, exposeList, type HttpAccess, RejectedError } from 'holdfast/app'
+import { collection, defineApp, entity, expose, exposeList, type HttpAccess, RejectedError } from 'holdfast/app'
 import { z } from 'zod'
 
-const Room = z.string().regex(/^[\w-]{1,40}$/)
+const Name = z.string().regex(/^[\w-]{1,40}$/)
+const Text = z.string().min(1).max(2_000)
 
-/** Its id is `author:uuid`. */
-export const Message = entity(
-  'message',
+export const Messages = collection('messages', {
+  schema: z.object({ author: z.string(), text: z.string(), sentAt: z.int() }),
+  key: ['seq'],
+})
+
+export const Room = entity(
+  'room',
+  { initialState: () => ({}), events: {}, collections: [Messages] },
   {
-    initialState: () => ({ room: '', author: '', text: '', sentAt: 0 }),
-    events: {
-      posted: (state, message: { room: string; author: string; text: string; sentAt: number }) =>
-        Object.assign(state, message),
-    },
-    indexes: {
-      history: { on: ['room', 'sentAt'], include: ['author', 'text'] },
-      arrivals: { on: ['room', 'sentAt'] },
-    },
-  },
-  {
-    createdBy: ['post'],
-    schemas: { post: [Room, z.string().min(1).max(2_000)] },
+    schemas: { post: [Text], edit: [z.int(), Text] },
     commands: {
-      post(ctx, room: string, text: string) {
-        if (ctx.exists) throw new RejectedError('ALREADY_POSTED')
-        ctx.emit('posted', { room, author: userOf(ctx.id), text, sentAt: ctx.nowMs })
+      post: (ctx, text: string) => ctx.rows(Messages).append({ author: ctx.caller!, text, sentAt: ctx.nowMs }),
+      edit(ctx, seq: number, text: string) {
+        const message = ctx.rows(Messages).get([seq])
+        if (message?.author !== ctx.caller) throw new RejectedError('NOT_YOURS')
+        ctx.rows(Messages).put({ ...message, text })
       },
     },
+    reads: { edit: (_, seq) => [Messages.at([seq])] },
   },
 )
 
@@ -34,31 +31,34 @@ export const Marker = entity(
   'marker',
   {
     initialState: () => ({ readUpTo: 0 }),
-    events: { read: (state, sentAt: number) => (state.readUpTo = Math.max(state.readUpTo, sentAt)) },
+    events: { read: (state, seq: number) => (state.readUpTo = Math.max(state.readUpTo, seq)) },
   },
   {
     schemas: { read: [z.int()] },
-    commands: { read: (ctx, sentAt: number) => ctx.emit('read', sentAt) },
+    commands: { read: (ctx, seq: number) => ctx.emit('read', seq) },
     views: { readUpTo: (state) => state.readUpTo },
   },
 )
 
 const userOf = (id: string) => id.slice(0, Math.max(0, id.lastIndexOf(':')))
 const isOwn = ({ caller, id }: HttpAccess) => caller === userOf(id)
-// Every user may read every room. The guide "A private chat" has rooms for members.
+// Every user may read and post in every room. The guide "A private chat" has rooms for members.
 const isUser = ({ caller }: HttpAccess) => caller !== null
 
 const lists = [
-  exposeList(Message, 'history', {
-    schemas: [Room],
+  exposeList(Room, Messages, {
+    name: 'history',
+    include: ['author', 'text', 'sentAt'],
+    schemas: [Name],
     prefix: (_, room) => [room],
     reverse: true,
     limit: 50,
     authorize: isUser,
   }),
-  exposeList(Message, 'arrivals', {
+  exposeList(Room, Messages, {
     name: 'unread',
-    schemas: [Room, z.int()],
+    include: [],
+    schemas: [Name, z.int()],
     prefix: (_, room) => [room],
     bounds: (_, _room, readUpTo) => ({ start: readUpTo + 1 }),
     limit: 99,
@@ -71,7 +71,10 @@ export default defineApp({
   authenticate: (request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
   expose: [
     ...lists,
-    expose(Message, { commands: ['post'], authorize: isOwn }),
+    expose(Room, {
+      commands: ['post', 'edit'],
+      authorize: (access) => isUser(access) && Name.safeParse(access.id).success,
+    }),
     expose(Marker, { commands: ['read'], views: ['readUpTo'], authorize: isOwn }),
   ],
 })

@@ -5,7 +5,7 @@ export function showRoom(client: Client<typeof config>, room: string, show: (lin
   const onError = (error: ClientError) => show(error.code)
   client.entity('room', room).watch('online', (users) => show(`online: ${users.join(', ')}`), { onError })
   client
-    .lists('message')
+    .lists('room')
     .watch(
       ['history', room],
       ({ rows }) => show(`messages: ${rows.map(({ author, text }) => `${author}: ${text}`).join(', ')}`),

@@ -1,42 +1,26 @@
-import { type App, defineApp, entity, expose, exposeList, RejectedError, workflow } from 'holdfast/app'
+import { type App, collection, defineApp, entity, expose, exposeList, RejectedError } from 'holdfast/app'
 import { z } from 'zod'
 
 const MEMBERS_MAX = 500
-const MESSAGES_PER_BATCH = 200
 const Name = z.string().regex(/^[\w-]{1,40}$/)
 
-type Post = { room: string; number: number; author: string; text: string }
-
-export const Message = entity(
-  'message',
-  {
-    initialState: (): Post => ({ room: '', number: 0, author: '', text: '' }),
-    events: { stored: (state, post: Post) => Object.assign(state, post) },
-    indexes: { history: { on: ['room', 'number'], include: ['author', 'text'] } },
-  },
-  {
-    createdBy: ['store'],
-    commands: {
-      store: (ctx, post: Post) => ctx.emit('stored', post),
-      remove: (ctx) => ctx.delete(),
-    },
-  },
-)
+export const Messages = collection('messages', {
+  schema: z.object({ author: z.string(), text: z.string() }),
+  key: ['seq'],
+})
 
 export const Room = entity(
   'room',
   {
-    initialState: () => ({ owner: '', members: new Set<string>(), online: new Set<string>(), posted: 0, deleted: 0 }),
+    initialState: () => ({ owner: '', members: new Set<string>(), online: new Set<string>() }),
     events: {
       created: (room, owner: string) => Object.assign(room, { owner, members: new Set([owner]) }),
       invited: (room, user: string) => room.members.add(user),
       removed: (room, user: string) => room.members.delete(user),
       arrived: (room, user: string) => room.online.add(user),
       left: (room, user: string) => room.online.delete(user),
-      posted: (room) => room.posted++,
-      closed: (room) => Object.assign(room, { owner: '', members: new Set() }),
-      messagesDeleted: (room, upTo: number) => (room.deleted = upTo),
     },
+    collections: [Messages],
   },
   {
     createdBy: ['create'],
@@ -58,22 +42,11 @@ export const Room = entity(
       post(ctx, text: string) {
         const author = ctx.caller!
         if (!ctx.state.members.has(author)) throw new RejectedError('NO_MEMBER')
-        ctx.emit('posted')
-        const number = ctx.state.posted
-        ctx.send(Message, `${ctx.id}:${number}`).store({ room: ctx.id, number, author, text })
-        return number
+        return ctx.rows(Messages).append({ author, text })
       },
       remove(ctx): void {
         if (ctx.caller !== ctx.state.owner) throw new RejectedError('NO_OWNER')
-        ctx.emit('closed')
-        ctx.send(deleteMessages, ctx.scopedId('messages')).start(ctx.id)
-      },
-      deleteNextBatch(ctx) {
-        const { posted, deleted } = ctx.state
-        const upTo = Math.min(posted, deleted + MESSAGES_PER_BATCH)
-        for (let number = deleted + 1; number <= upTo; number++) ctx.send(Message, `${ctx.id}:${number}`).remove()
-        ctx.emit('messagesDeleted', upTo)
-        return { hasMore: upTo < posted }
+        ctx.delete()
       },
     },
     views: {
@@ -87,13 +60,6 @@ export const Room = entity(
   },
 )
 
-export const deleteMessages = workflow('delete-messages', async (ctx, room: string): Promise<void> => {
-  while (true) {
-    const { hasMore } = await ctx.call(Room, room).deleteNextBatch()
-    if (!hasMore) return
-  }
-})
-
 async function isMember(app: App, room: string, caller: string | null): Promise<boolean> {
   return caller !== null && (await app.entity(Room, room).query('hasMember', caller))
 }
@@ -103,7 +69,9 @@ export default defineApp({
   authenticate: (request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
   expose: [
     expose(Room, { views: ['online'], authorize: ({ app, id, caller }) => isMember(app, id, caller) }),
-    exposeList(Message, 'history', {
+    exposeList(Room, Messages, {
+      name: 'history',
+      include: ['author', 'text'],
       schemas: [Name],
       prefix: (_, room) => [room],
       reverse: true,

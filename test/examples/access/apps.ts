@@ -226,21 +226,23 @@ const SNIPPETS: ExposingApp[] = [
     // One attacker's name is a part of the victim's, which a careless comparison would accept.
     callers: { victim: 'ann:1', 'another user': 'bob', 'another tenant': 'ann' },
     async prepare(app, victim) {
-      await app.entity('message', `${victim}:first`).post!('lobby', 'Hello')
+      await app.entity('room', 'lobby').as(victim).post!('Hello')
       await app.entity('marker', `${victim}:lobby`).read!(1)
-      return { message: `${victim}:first`, marker: `${victim}:lobby` }
+      return { room: 'lobby', marker: `${victim}:lobby` }
     },
     inputs: {
-      'message.call.post': ['lobby', 'Hi'],
-      'message.list.history': ['lobby'],
-      'message.list.unread': ['lobby', 0],
+      'room.call.post': ['Hi'],
+      'room.call.edit': [1, 'Hi'],
+      'room.list.history': ['lobby'],
+      'room.list.unread': ['lobby', 0],
       'marker.call.read': [2],
     },
+    refusals: ['NOT_YOURS'],
     open: [
       {
-        operations: ['message.list.history', 'message.list.unread'],
+        operations: ['room.call.post', 'room.list.history', 'room.list.unread'],
         to: USERS,
-        reason: 'Every user may read every room.',
+        reason: 'Every user may read and post in every room.',
       },
     ],
   },
@@ -251,13 +253,13 @@ const SNIPPETS: ExposingApp[] = [
       const room = app.entity('room', 'plans').as(victim)
       await room.create!()
       await room.post!('Hello')
-      return { room: 'plans', message: 'plans:1' }
+      return { room: 'plans' }
     },
     inputs: {
       'room.call.invite': ['cy'],
       'room.call.kick': ['cy'],
       'room.call.post': ['Hi'],
-      'message.list.history': ['plans'],
+      'room.list.history': ['plans'],
     },
     refusals: ['NO_OWNER', 'NO_MEMBER'],
     open: [{ operations: ['room.call.create'], to: USERS, reason: 'It only tells that the name is taken.' }],
