@@ -98,6 +98,7 @@ const tasks = {
       views: { about: 'the cost of a change, with large states and many watchers', program: 'bench/app/views.js' },
       pages: { about: 'open pages of a deployed app, through a scale-out and a deploy', program: 'bench/app/pages.js' },
       lists: { about: 'the cost of indexes, counts and 1,000 watched lists', program: 'bench/app/lists.js' },
+      'million-rows': { about: 'an entity with a million rows or with ten', program: 'bench/app/million-rows.js' },
       workflows: { about: 'functions, graphs and DBOS, and a million waiting runs', program: 'bench/app/workflows.js' },
       webhooks: { about: 'the template webhooks, beside a twin on DBOS', program: 'bench/app/webhooks.js' },
       serverless: { about: 'cold starts, warm throughput and sleeping apps', program: 'bench/app/serverless.js' },
@@ -123,6 +124,10 @@ const tasks = {
         program: 'test/sim/transactions/run.js',
       },
       entities: { about: 'entities under faults of hosts and nodes', program: 'test/sim/entities/run.js' },
+      collections: {
+        about: 'rows inside entities under faults, clock jumps and restores, against plain maps',
+        program: 'test/sim/collections/run.js',
+      },
       workflows: {
         about: 'random workflows and a consumer under faults of hosts and nodes',
         program: 'test/sim/workflows/run.js',
