@@ -79,6 +79,7 @@ const tasks = {
       },
       'slow-disk': { about: 'puts with a delay added to every sync', program: 'bench/store/slow-disk.js' },
       bulk: { about: 'the CPU time per row of imports, indexes and deleteRange', program: 'bench/store/bulk.js' },
+      growth: { about: 'rewritten keys, watches that resume, a contended lock', program: 'bench/store/growth.js' },
       large: { about: 'YCSB on data ten times the caches, against bare LevelDB', program: 'bench/store/large.js' },
       failover: { about: 'how long writes pause when nodes fail', program: 'bench/cluster/failover.js' },
       ranges: { about: 'the cost of splits and of many ranges', program: 'bench/cluster/ranges.js' },
