@@ -3,6 +3,7 @@ import { fromStoredCommit } from '../../src/app/model/entity/log/commit.js'
 import { PendingWork } from '../../src/app/model/entity/pending/pending-work.js'
 import { type EntityFailure, type EntityKey, shardNumber } from '../../src/app/model/entity/rows.js'
 import { entityExists, readTail, rowsOldestFirst } from '../../src/app/runtime/base/log.js'
+import { repairsUpToOf } from '../../src/app/runtime/host/app.js'
 import { describeEntityFailure, listFailures, readFailures } from '../../src/app/runtime/storage/inspect/failures.js'
 import { entityIds, type StoredEntityType } from '../../src/app/runtime/storage/inspect/lists.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
@@ -249,7 +250,6 @@ running.`,
     .addOption(appOption())
     .action(async ({ type, id }: EntityName, options: AppCommandOptions) => {
       const onProgress = (rows: number) => context.terminal.note(`${rows} rows of its collections so far\n`)
-      const { repairsUpToOf } = await import('../../src/app/runtime/host/app.js')
       await withAppOf(context, options, ['entity', type], (app) =>
         repairsUpToOf(app, { type, id }, undefined).eraseHistory(onProgress),
       )

@@ -18,7 +18,7 @@ import { type AppContext, requestRepair, requireEntityType } from './built-in.js
 const PAGE_BYTES_TARGET = 256 * 1024
 
 /** The rows that a backup has of one entity. */
-export interface SavedRows {
+interface SavedRows {
   /** The collections that were registered at the time. */
   readonly collections: readonly RegisteredCollection[]
   read(): AsyncIterable<CopiedRow>
