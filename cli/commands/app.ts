@@ -3,6 +3,7 @@ import type { App } from '../../src/app/index.js'
 import { keys } from '../../src/app/model/entity/rows.js'
 import { type CheckResult, checkForRepair } from '../../src/app/runtime/diagnostics/check.js'
 import type { DamagedIndex } from '../../src/app/runtime/diagnostics/check-indexes.js'
+import { expectKnownFormatRow } from '../../src/app/runtime/routing/app-format.js'
 import { readApps } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { deployKeys } from '../../src/common/base/app-keys.js'
@@ -85,6 +86,7 @@ no call ran twice, that no timer fired early, and that all pending work is index
 also applies the commits and compares the result with each snapshot. It warns about suspended
 entities, and about messages that are stuck or dead-lettered. Exits with 1 if it finds problems.
 
+It checks that every row of a collection belongs to an entity or will be purged, and expires if it should.
 It also compares the indexes of entities with their states. --repair starts to rebuild those that
 differ, which cannot be read until that has finished.`,
     examples: [
@@ -101,6 +103,8 @@ differ, which cannot be read until that has finished.`,
       const modules = await importModules(context, '--modules', options.modules ?? [])
       const result: CheckResult & { repairs?: string[] } = await withCluster(context, options, async (db) => {
         await selectApps(db, app)
+        // It would pass an app without having read what a later format has added.
+        expectKnownFormatRow(app, await db.get(keys.format(app)))
         const found = await checkForRepair(db, app, { modules }, (index) => damaged.push(index))
         if (!options.repair) return found
         return { ...found, repairs: await withApp(db, app, options, (client) => repairIndexes(client, damaged)) }

@@ -3,8 +3,9 @@ import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type App, createApp, deleteApp } from '../../../src/app/index.js'
-import type { RowKey } from '../../../src/app/model/entity/rows.js'
+import { keys, type RowKey } from '../../../src/app/model/entity/rows.js'
 import { connect, type Holdfast } from '../../../src/client/index.js'
+import { APP_FORMAT } from '../../../src/common/base/library.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { startConsole } from '../../../src/platform/console/console.js'
@@ -235,6 +236,13 @@ describe('app check finds', () => {
     for (const { key, value } of lost) await db.put(key, value, { raw: true, codec: 'msgpack' })
     expect({ exit, out }).toEqual({ exit: 1, out: expect.stringMatching(problem) })
   })
+})
+
+it('app check refuses an app of a later format, whose data it may not know', async () => {
+  await (await createApp(db, { name: 'later', ...HOST })).close()
+  await db.put(keys.format('later'), APP_FORMAT + 1, { codec: 'msgpack' })
+  expect((await holdfast('app check later')).err).toContain('upgrade Holdfast')
+  await deleteApp(db, 'later')
 })
 
 it('a cluster that is restored from a backup has the rows', async () => {

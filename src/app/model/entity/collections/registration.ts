@@ -2,14 +2,16 @@
  * A type's registration lists every collection that any host has declared. None is ever removed, because its rows stay
  * for a rollback, and must still be exported, checked and purged.
  */
-import type { EntityTypeRow } from '../rows.js'
 
 export interface RegisteredCollection {
   readonly name: string
   readonly key: readonly string[]
 }
 
-type WithCollections = Pick<EntityTypeRow, 'collections'>
+/** A type's registration, or its entry in a release's manifest. */
+interface WithCollections {
+  readonly collections?: readonly RegisteredCollection[]
+}
 
 /** Returns the collections of `earlier`, followed by the new ones of `next`. */
 export function mergeCollections(earlier: WithCollections, next: WithCollections): RegisteredCollection[] {
