@@ -14,6 +14,7 @@ import type { ListedCall } from './call-list.js'
 
 const HEAD_BYTES = 64 * 1024
 const JSON_LIMITS = { itemsMax: limits.valueBytesMax }
+const EXPECTED_JSON = 'expected an object for each call, as in {"id":"ann","cents":500}'
 /** How a spreadsheet saves a long number, such as 1.23457E+11, after it has dropped its digits. */
 const ROUNDED_NUMBER = /^\d([.,]\d+)?E\+\d+$/
 /** How a spreadsheet labels its row of sums, which would otherwise become a call with the largest amounts. */
@@ -60,7 +61,7 @@ export async function* readCalls(
 ): AsyncGenerator<ListedCall> {
   const { head, chunks } = await peek(input, name)
   if (/^\s*[{[]/.test(head)) {
-    for await (const { text, line } of readRows(chunks, name))
+    for await (const { text, line } of readRows(chunks, name, EXPECTED_JSON))
       yield atRow(`line ${line}`, () => callOf(line, membersOf(text, JSON_LIMITS), JSON_FIELDS, layout))
   } else {
     for await (const { cells, row } of readCsvRows(chunks, { name, head, keyColumn: layout.idField }))

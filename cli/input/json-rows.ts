@@ -19,9 +19,16 @@ export interface RowText {
   readonly line: number
 }
 
-/** Yields the rows of a byte stream. Memory use is bounded by the maximum length of a row. `name` is used in errors. */
-export async function* readRows(chunks: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<RowText> {
-  const finder = new RowFinder(name)
+/**
+ * Yields the rows of a byte stream. Memory use is bounded by the maximum length of a row. `name` and `expected` are used
+ * in errors.
+ */
+export async function* readRows(
+  chunks: AsyncIterable<Uint8Array>,
+  name: string,
+  expected = EXPECTED,
+): AsyncGenerator<RowText> {
+  const finder = new RowFinder(name, expected)
   for await (const chunk of chunks) {
     for (let from = 0; from < chunk.length;) {
       const to = chunk.indexOf(NEWLINE, from) + 1 || chunk.length
@@ -49,6 +56,7 @@ function findWholeRow(line: string): Record<'before' | 'row' | 'after', string> 
 /** Lets a streaming parser check the syntax, and keeps the text of each row, because parsed values have lost digits. */
 class RowFinder {
   readonly #name: string
+  readonly #expected: string
   readonly #decoder = strictDecoder()
   readonly #parser = new JSONParser({ separator: '', paths: [], keepStack: false, stringBufferSize: 64 * 1024 })
   #line = 1
@@ -61,8 +69,9 @@ class RowFinder {
   #bufferedBytes = 0
   #bytesSinceRow = 0
 
-  constructor(name: string) {
+  constructor(name: string, expected: string) {
     this.#name = name
+    this.#expected = expected
     this.#parser.onToken = ({ token }) => this.#onToken(token)
   }
 
@@ -132,7 +141,7 @@ class RowFinder {
       this.#depth = 1
     } else if (token === TokenType.LEFT_BRACKET && !this.#isInArray) this.#isInArray = true
     else if (token === TokenType.RIGHT_BRACKET) this.#isInArray = false
-    else if (token !== TokenType.COMMA) throw this.#error(EXPECTED)
+    else if (token !== TokenType.COMMA) throw this.#error(this.#expected)
   }
 
   #parse(step: () => void): void {
@@ -143,7 +152,7 @@ class RowFinder {
       // The rest of the parser's message is about its own state.
       const [unexpected] = (error as Error).message.split(/ at (?:chunk )?position | in state /)
       const place = this.#row === null || this.#row.line === this.#line ? '' : ` on line ${this.#line}`
-      throw this.#error(`this is not JSON: ${unexpected}${place}${this.#row === null ? `; ${EXPECTED}` : ''}`)
+      throw this.#error(`this is not JSON: ${unexpected}${place}${this.#row === null ? `; ${this.#expected}` : ''}`)
     }
   }
 

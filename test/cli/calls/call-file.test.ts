@@ -68,6 +68,7 @@ describe('a file of calls', () => {
     [Buffer.from('id,name\na,Zoë\n', 'latin1'), /not UTF-8/],
     [Buffer.from('\ufeffid\tname\n', 'utf16le'), /not UTF-8/],
     ['{"id":"a"}\n{"key":"b"}', /line 2: there is no field "id"/],
+    ['["ann"]', /line 1: expected an object for each call/],
     ['{"id":1.5}', /line 1: the id is 1.5/],
     ['{"id":"a","id":"b"}', /line 1: /],
   ])('is refused if it is %j', async (input, message) => {
