@@ -32,6 +32,7 @@ const STATE_PER_COPY = {
   "only the host's copy makes a workflow's ctx": [
     'calledByContender',
     'inspectorSession',
+    'readListeners',
     'reportedPlaces',
     'scopeStorage',
   ],
