@@ -88,6 +88,7 @@ class Site {
       const verdict = await this.try(attempt, insiders[attempt.operation] ?? callers.victim)
       if (verdict !== 'succeeds' && verdict !== 'is refused by the command')
         failures.push(`${attempt.operation} over ${attempt.transport} ${verdict}`)
+      if (attempt.operation === this.#example.deletion) await this.#example.prepare(this.app, callers.victim)
     }
     return failures
   }
@@ -117,7 +118,8 @@ class Site {
   #verdictOn(answer: Answer, { operation }: Attempt, id: string) {
     if ('text' in answer) {
       const isList = operation.includes('.list.')
-      return isList && !answer.text.includes(JSON.stringify(id)) ? "is shown none of the victim's rows" : 'succeeds'
+      const { listedText = JSON.stringify(id) } = this.#example
+      return isList && !answer.text.includes(listedText) ? "is shown none of the victim's rows" : 'succeeds'
     }
     const { code, message, isRejection, isRunOutcome } = answer.error
     if (code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED') return 'is denied'

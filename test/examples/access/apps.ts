@@ -34,6 +34,10 @@ export interface ExposingApp {
   readonly unusedIds?: Readonly<Record<string, string>>
   /** The codes with which the app's own commands refuse a caller. Any other rejection means that the caller got through. */
   readonly refusals?: readonly string[]
+  /** A text by which a list shows the victim's data. By default it is the id, which the rows of a collection lack. */
+  readonly listedText?: string
+  /** The operation that deletes the victim's data, which then has to be prepared again. */
+  readonly deletion?: string
   readonly open: readonly { operations: readonly string[]; to: readonly Attacker[]; reason: string }[]
 }
 
@@ -238,6 +242,7 @@ const SNIPPETS: ExposingApp[] = [
       'marker.call.read': [2],
     },
     refusals: ['NOT_YOURS'],
+    listedText: '"seq":1',
     open: [
       {
         operations: ['room.call.post', 'room.list.history', 'room.list.unread'],
@@ -262,6 +267,8 @@ const SNIPPETS: ExposingApp[] = [
       'room.list.history': ['plans'],
     },
     refusals: ['NO_OWNER', 'NO_MEMBER'],
+    listedText: 'Hello',
+    deletion: 'room.call.remove',
     open: [{ operations: ['room.call.create'], to: USERS, reason: 'It only tells that the name is taken.' }],
   },
   {
