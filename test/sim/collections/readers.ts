@@ -70,7 +70,8 @@ export class Readers {
       this.#world.count(`${kind}s`)
       return value
     } catch (error) {
-      if (!isExpected(error)) throw error
+      // The fleet may stop a host between two attempts of its read.
+      if (!isExpected(error) && !/the app is closed/.test(String(error))) throw error
       return null
     }
   }

@@ -1,4 +1,5 @@
 /** Reads what the store has ever applied for the app, and checks where rows are stored. */
+import { ROWS_TAG } from '../../../src/app/model/entity/collections/rows.js'
 import type { StoredCommit } from '../../../src/app/model/entity/log/commit.js'
 import type { RowKey } from '../../../src/app/model/entity/rows.js'
 import { decode } from '../../../src/app/model/entity/values/values.js'
@@ -27,7 +28,7 @@ function storedKeysOf({ records }: SimCluster, type: string): StoredKey[] {
   return records.keysWithPrefix(storedKey(KEYSPACES.tuple, '')).flatMap((stored) => {
     const key = decodeKey(stored) as RowKey
     const [[, , typeOfKey, shard], ...rest] = key as unknown as [RowKey, ...RowKey]
-    if (typeOfKey !== type || shard === undefined) return []
+    if (typeOfKey !== type || (typeof shard !== 'number' && shard !== ROWS_TAG)) return []
     return [{ key, inShard: typeof shard === 'number' ? rest : null, records: records.recordsOf(stored) }]
   })
 }
