@@ -1,4 +1,5 @@
 /** Implements `ctx.rows`: it checks what a handler does with rows, and enforces the limits. */
+
 import { formatArgument, invalidArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { parsedValue, runSchema, type StandardResult } from '../../../../common/base/schema.js'
@@ -10,21 +11,15 @@ import { parseTimerName } from '../pending/timers.js'
 import { isEqualValue, isRecord } from '../values/equality.js'
 import { decode, encodeWithin, expectSynchronous, type SizeLimit } from '../values/values.js'
 import { expectDeclared, isNumbered, SEQ_FIELD } from './definition.js'
+import type { RowInput } from './internal-types.js'
 import { HANDLER_ROWS_MAX, ROW_BYTES_MAX, WRITTEN_BYTES_MAX } from './limits.js'
-import { addressIn, type ReadyRows, rowsMistake } from './reads.js'
+import { addressIn, rowsMistake } from './reads.js'
 import type { Address, RowValue } from './rows.js'
 import { type RowOwner, TransitionRows } from './transition-rows.js'
 import type { Collection, Rows } from './types.js'
 
 type AnyRow = Record<string, unknown>
 export type AnyRows = Rows<AnyRow, unknown, AnyRow>
-
-/** What a handler of a type with collections is run with. */
-export interface RowInput {
-  readonly args: readonly unknown[]
-  /** Undefined if the handler has no function in `reads`. */
-  readonly rows?: ReadyRows
-}
 
 const ROW_LIMIT: SizeLimit = {
   bytesMax: ROW_BYTES_MAX,

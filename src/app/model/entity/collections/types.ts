@@ -1,7 +1,7 @@
 /** The public types of collections. */
 import type { Duration } from '../../../../common/base/duration.js'
 import type { Schema } from '../../../../common/base/schema.js'
-import type { Arguments, Immutable } from '../types.js'
+import type { Immutable } from '../immutable.js'
 
 /**
  * A set of rows that each entity of a type owns outside its state, as returned by {@link collection}. `Key` has the
@@ -77,26 +77,6 @@ export interface ReadContext<S> {
   /** See {@link EntityContext.nowMs}. Round it for a key, as to a day. */
   readonly nowMs: number
 }
-
-/**
- * The option `reads`, for the commands `C` and the timers named `Timer`.
- *
- * The compiler infers from top to bottom, so above `commands` it does not know them. An argument without a type then gets
- * one that says so. It also checks a call once before it has inferred `C`, and must then accept any function.
- * @inline
- */
-export type Reads<S, C, Timer extends string> = {
-  readonly [Name in NoInfer<keyof C | Timer>]?:
-    | ((ctx: ReadContext<NoInfer<S>>, ...args: ReadArguments<C, Name>) => readonly RowRef[])
-    | (string extends keyof C ? { readonly call: unknown } : never)
-}
-
-/** @inline */
-type ReadArguments<C, Name> = string extends keyof C
-  ? { readonly 'write reads below commands, so that its arguments are known': never }[]
-  : Name extends keyof C
-    ? Arguments<C[Name]>
-    : [key: string]
 
 /** The values of a row's `Fields`. @inline */
 export type KeyOf<Row, Fields> = { readonly [At in keyof Fields]: Row[Fields[At] & keyof Row] }
