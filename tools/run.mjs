@@ -94,6 +94,7 @@ const tasks = {
       backup: { about: 'backup and restore speed, with leaders being killed', program: 'bench/cluster/backup.js' },
       entities: { about: 'entities compared with plain puts and stateless code', program: 'bench/app/entities.js' },
       'state-size': { about: 'the CPU time of a command on 1 KiB and on 50 KB', program: 'bench/app/state-size.js' },
+      rows: { about: 'batches of events in collections, beside store transactions', program: 'bench/app/rows.js' },
       game: { about: 'pauses at 2,000 card tables while hosts and nodes fail', program: 'bench/app/game.js' },
       realtime: { about: 'game rooms at 20 Hz and idle sockets, against Colyseus', program: 'bench/app/realtime.js' },
       views: { about: 'the cost of a change, with large states and many watchers', program: 'bench/app/views.js' },
