@@ -82,8 +82,10 @@ class RowFinder {
     if (whole === null) yield* this.#readPieces(text)
     else {
       // The streaming parser is several times slower than JSON.parse, so it checks only what surrounds this row.
-      if (this.#readPiece(`${whole.before}{}`) !== null) yield { text: whole.row, line: this.#line }
-      if (whole.after !== '\n') yield* this.#readPieces(whole.after)
+      const isRow = this.#readPiece(`${whole.before}{}`) !== null
+      if (isRow) yield { text: whole.row, line: this.#line }
+      // Otherwise a stray quote has opened a string, and the newline makes the parser report it on this line.
+      if (!isRow || whole.after !== '\n') yield* this.#readPieces(whole.after)
     }
     if (bytes.at(-1) === NEWLINE) this.#line += 1
   }

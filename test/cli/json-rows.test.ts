@@ -47,3 +47,11 @@ describe('readRows', () => {
     })
   })
 })
+
+it('a stray quote before a row is reported on its own line', async () => {
+  const row = '{"key":"a","value":1}\n'
+  async function* input(): AsyncGenerator<Uint8Array> {
+    yield Buffer.from(`${row}"${row}${row}${row}`)
+  }
+  await expect(Array.fromAsync(readRows(input(), 'rows'))).rejects.toThrow(/^line 2: this is not JSON/)
+})
