@@ -25,6 +25,7 @@ const CALLS: Record<string, (id: number) => Promise<unknown>> = {
   lock: (id) => db.lock(['lock', id]),
   tryLock: (id) => db.tryLock(['tryLock', id]),
   campaign: (id) => db.election(['campaign', id]).campaign(id),
+  observe: (id) => db.election(['observe', id]).observe()[Symbol.asyncIterator]().next(),
   watch: (id) =>
     db
       .watch({ prefix: ['watch', id] })

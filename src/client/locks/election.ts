@@ -34,6 +34,7 @@ export class ElectionClient<T> implements Election<T> {
 
   async *observe(options: CallOptions = {}): AsyncIterable<T | undefined> {
     checkOptions('call', options)
+    this.#core.operations.watches.expectRoom()
     let previous: string | null | undefined
     for await (const record of watchLock(this.#core, this.#key, options)) {
       const holder = record?.holder ?? null
