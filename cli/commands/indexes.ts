@@ -86,6 +86,7 @@ function scanCommand(context: Context): Command {
     examples: [
       `holdfast index scan auction/ending --prefix '["acme","open"]' --limit 20`,
       `holdfast index scan wallet/lines --prefix '["ann"]' --reverse`,
+      `holdfast index scan ticket/due --prefix '["acme"]' --end '["acme",{"$date":"2027-02-01T00:00:00Z"}]'`,
     ],
     json: JSON_LINES,
   })

@@ -49,10 +49,14 @@ export function hasMissingValue(values: readonly unknown[]): boolean {
 }
 
 /** Converts the values of `fields`, or with `isPrefix` those of the leading fields, to elements of a key. */
-export function keyValues(fields: readonly string[], values: unknown, { isPrefix = false } = {}): TupleElement[] {
+export function keyValues(
+  fields: readonly string[],
+  values: unknown,
+  { isPrefix = false, owner = '' } = {},
+): TupleElement[] {
   if (!Array.isArray(values) || values.length > fields.length || (values.length < fields.length && !isPrefix))
     throw invalidArgument(
-      'the key',
+      `the key${owner && ` of ${owner}`}`,
       values,
       `an array with ${isPrefix ? 'leading' : 'the'} values of ${fields.join(', ')}`,
     )
@@ -61,7 +65,8 @@ export function keyValues(fields: readonly string[], values: unknown, { isPrefix
     const element = isDate(value) ? value.getTime() : value
     if (isKeyElement(element)) return element
     if (typeof value === 'string') throw new IllFormedTextError(field, value)
-    throw invalidArgument(`the field ${field}`, value, 'a string, number, bigint, boolean, Date, Uint8Array or tuple')
+    const subject = owner === '' ? `the field ${field}` : `the field ${field} in a key of ${owner}`
+    throw invalidArgument(subject, value, 'a string, number, bigint, boolean, Date, Uint8Array or tuple')
   })
 }
 

@@ -119,7 +119,7 @@ it('shows in the CLI, with a remedy and the command that lists all such entities
     for (const id of ['a', 'b']) await fixture.app.entity(Room, id).edit({ fans: fans(300) })
     const text = problemsText(await problemsAfter(fixture, 500))
     expect(text).toContain('test/room: 2 entities near a size limit')
-    expect(text).toContain('make each item of a growing collection an entity of its own')
+    expect(text).toContain('move what grows into rows or into other entities')
     expect(text).toContain('holdfast entity list room --failing --app test')
   }))
 

@@ -6,6 +6,7 @@
  * (`size`). Each such entity has one row with its failures, and each shard's record counts them by kind.
  */
 import type { Holdfast } from '../../../../client/types.js'
+import { collectionOfQueue, isQueue } from '../../../model/entity/collections/rows.js'
 import { EXPIRY_TIMER } from '../../../model/entity/pending/timers.js'
 import {
   type EntityFailure,
@@ -18,7 +19,7 @@ import {
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
 const SIZE_ADVICE =
-  'Changes beyond the limit will fail: keep less in it, or make each item of a growing collection an entity of its own'
+  'Changes beyond the limit will fail: keep less in it, and move what grows into rows or into other entities'
 
 export async function readFailures(db: Holdfast, { shard, id }: EntityKey): Promise<readonly EntityFailure[]> {
   return (await db.get<EntityFailure[]>(keys.index(shard, 'failures', id))) ?? []
@@ -56,5 +57,6 @@ export function describeEntityFailure({ kind, subject, error }: EntityFailure): 
 }
 
 export function timerLabel(name: string): string {
+  if (isQueue(name)) return `expiry timer for rows of ${collectionOfQueue(name)}`
   return name === EXPIRY_TIMER ? 'expiry timer' : `timer ${name}`
 }
