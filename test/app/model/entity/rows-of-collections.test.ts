@@ -24,6 +24,8 @@ type Context = EntityContext<object, object>
 
 function probeOf(run: (ctx: Context, ...args: never[]) => unknown, reads?: (ctx: never, ...args: never[]) => unknown) {
   const probe = testEntity(entity('probe', model, { commands: { run }, reads: (reads ? { run: reads } : {}) as never }))
+  // On a whole second, a key that is the time could be a rounded one.
+  probe.advance(1)
   return { run: probe.call.run as (...args: unknown[]) => unknown, rows: (of: Collection) => probe.rows(of) }
 }
 
@@ -87,6 +89,17 @@ describe('rows', () => {
     const probe = probeOf((ctx, id?: string) => (id === undefined ? ctx.nowMs : ctx.rows(Items).put({ id })))
     probe.run(`event-${probe.run()}`)
     expect(probe.rows(Items)).toHaveLength(1)
+  })
+
+  it.each<[string, (ms: number) => unknown]>([
+    ['a number', (ms) => ms],
+    ['a date', (ms) => new Date(ms)],
+    ['ISO text', (ms) => new Date(ms).toISOString()],
+  ])('may have the present hour as their key, as %s, even in its first millisecond', (_, keyOf) => {
+    const count = (ctx: Context) => ctx.rows(Items).put({ id: keyOf(ctx.nowMs - (ctx.nowMs % 3_600_000)) })
+    const meter = testEntity(entity('meter', model, { commands: { count } }), 'a', { startAt: Date.UTC(2027, 1) })
+    meter.call.count()
+    expect(meter.rows(Items)).toHaveLength(1)
   })
 })
 

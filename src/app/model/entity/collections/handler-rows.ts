@@ -118,10 +118,13 @@ export class HandlerRows {
     return seq
   }
 
-  /** A time that the caller has sent is the caller's own key, even if it happens to be this very millisecond. */
+  /**
+   * A time that the caller has sent is the caller's own key, even if it happens to be this very millisecond. On a whole
+   * second, the key may be the time rounded to a day or an hour, which must not fail just because a call or timer is punctual.
+   */
   #isMadeOfTime(value: unknown): boolean {
     const { timeMs } = this.#currentCommit()
-    return showsTime(value, timeMs) && !mentionsTime(this.#input?.args, timeMs)
+    return timeMs % SECOND_MS !== 0 && showsTime(value, timeMs) && !mentionsTime(this.#input?.args, timeMs)
   }
 
   #store(collection: Collection, row: AnyRow): void {
@@ -175,6 +178,7 @@ function unlistedError(
 }
 
 const ISO_TIME = /T(\d\d):(\d\d):(\d\d)\.(\d{3})Z/
+const SECOND_MS = 1_000
 const DAY_MS = 86_400_000
 
 function showsTime(value: unknown, ms: number): boolean {
