@@ -24,7 +24,7 @@ const OUTAGE_TIMEOUTS = 6
 const WAVE_BYTES_MAX = 4 * 2 ** 20
 const TRANSIENT_CODES: readonly string[] = ['OVERLOADED', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OUTCOME_UNKNOWN']
 /** An entity records these failures under the key of the call, as it does a rejection. */
-const RECORDED_CODES: readonly string[] = ['COMMAND_FAILED', 'INVALID_ARGUMENT']
+const RECORDED_CODES: readonly string[] = ['COMMAND_FAILED', 'INVALID_ARGUMENT', 'TOO_LARGE']
 const REFUSAL =
   'this job has already called the entity with other arguments in this place; restore the rows of this id, or move those that have not run to a new job'
 

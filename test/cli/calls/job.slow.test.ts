@@ -15,7 +15,12 @@ import {
 } from '../../app/runtime/entities/fixtures.js'
 
 /** Runs the job `load`, whose rows are written as `id:item`. `onRest` is called after each wave. */
-async function runJob({ app, cluster }: Fixture, rows: string, onRest = (_stop: () => void): unknown => undefined) {
+async function runJob(
+  { app, cluster }: Fixture,
+  rows: string,
+  onRest = (_stop: () => void): unknown => undefined,
+  command = 'add',
+) {
   async function* calls() {
     for (const [at, text] of rows.split(' ').entries()) {
       const [id, item] = text.split(':') as [string, string]
@@ -30,7 +35,7 @@ async function runJob({ app, cluster }: Fixture, rows: string, onRest = (_stop: 
     await cluster.clock.sleep(ms)
     await onRest(() => controller.abort())
   }
-  const spec = { name: 'load', type: 'list', command: 'add', caller: undefined, timeoutMs: 10_000, record }
+  const spec = { name: 'load', type: 'list', command, caller: undefined, timeoutMs: 10_000, record }
   const job = new Job(spec, { app, list, monotonicMs: cluster.clock.nowMs, sleep, onFailure: async () => {} })
   await job.run(controller.signal)
   return { ...job.counts, failures: Array.from(list.failures(), ({ row, status }) => `${row} ${status}`) }
@@ -77,6 +82,12 @@ describe('a job', () => {
       await fixture.app.resumeEntity(List, 'a')
       expect(await runJob(fixture, 'a:1 b:1 a:2 b:2')).toMatchObject({ succeeded: 4, failures: [] })
       expect(await itemsOf(fixture, 'a', 'b')).toEqual(['12', '12'])
+    }))
+
+  it('goes on after each failure that an entity records, because resuming would only repeat it', () =>
+    scenario({}, async (fixture) => {
+      const { failures } = await runJob(fixture, 'a:throws a:large a:rejects', undefined, 'misbehave')
+      expect(failures).toEqual(['1 failed', '2 failed', '3 failed'])
     }))
 
   it('resumes for 23 hours, even with the shortest retention, and then stops and refuses to', () =>
