@@ -3,7 +3,7 @@ import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { FORMAT_OF_0_9 } from '../../../common/base/library.js'
 import { describeEarlyRows } from '../../model/entity/collections/early-rows.js'
-import { changedKeyProblem, mergeCollections } from '../../model/entity/collections/registration.js'
+import { changedKeyProblem, mergeCollections, registrationOf } from '../../model/entity/collections/registration.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { type EntityTypeRow, keys, type RowKey } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
@@ -51,7 +51,7 @@ function olderCheckGuardKey(app: string, type: string): RowKey {
 async function registerCollections(db: Holdfast, app: string, definition: EntityDefinition): Promise<void> {
   const { type } = definition
   const put = keys.entityTypes(app, type)
-  const declared = { collections: definition.collections.map(({ name, key }) => ({ name, key })) }
+  const declared = { collections: definition.collections.map(registrationOf) }
   for (;;) {
     const entry = await db.getEntry<EntityTypeRow>(put)
     // The app is being deleted, which the host's next heartbeat finds out.

@@ -17,7 +17,7 @@ import {
   isConsumer,
 } from '../../model/consumer/consumer.js'
 import { earlierHoldOf } from '../../model/consumer/retention-hold.js'
-import { changedKeyProblem } from '../../model/entity/collections/registration.js'
+import { changedKeyProblem, registrationOf } from '../../model/entity/collections/registration.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
 import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
@@ -244,7 +244,7 @@ export async function withScheduler(
 export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
   const { category, shards, schemaVersion } = definition
   const migrations = [...definition.migrations.keys()].map(Number)
-  const collections = definition.collections.map(({ name, key }) => ({ name, key }))
+  const collections = definition.collections.map(registrationOf)
   const source = isConsumer(definition) && {
     source: definition.source.type,
     retentionHoldMs: definition.retentionHoldMs,
