@@ -34,6 +34,8 @@ import { auditStore, readCommits, storedRows } from './store.js'
 const SETTLE_MS = 60_000
 const EXPECTED_LINES = [
   new RegExp(`^error: .*${ON_PURPOSE}`),
+  // A former owner can read its successor's rows. The oracle checks that no such failure is committed or answered.
+  /^error: .*has never had a row with the seq/,
   /^warn: the message .* was dead-lettered: OUTCOME_UNKNOWN/,
 ]
 
@@ -138,6 +140,8 @@ class CollectionsWorkload implements SimulatedWorkload {
     if (world.cluster.random.fork('erasure').chance(0.5)) return
     const erase = async (id: string) => {
       await app.deleteEntity(BOX, id)
+      // A clock jump can leave dead letters, for which an erasure waits.
+      for await (const letter of app.listDeadLetters(BOX)) await app.discardDeadLetter(letter.id)
       await app.eraseHistory(BOX, id)
       return true
     }
