@@ -1,5 +1,12 @@
 import { collectDefaultMetrics, Registry } from 'prom-client'
 
+/**
+ * prom-client samples the lag of the event loop with a timer, which would wake an idle process a hundred times a second.
+ * It has no option to leave a collector out. So that timer gets the longest interval, and its statistics are removed.
+ */
+const LAG_INTERVAL_MS = 2 ** 31 - 1
+const LAG_STATISTICS = ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99']
+
 let processRegistry: Registry | null = null
 
 /**
@@ -10,7 +17,9 @@ let processRegistry: Registry | null = null
 export function processMetrics(): Registry {
   if (processRegistry === null) {
     processRegistry = new Registry()
-    collectDefaultMetrics({ register: processRegistry })
+    collectDefaultMetrics({ register: processRegistry, eventLoopMonitoringPrecision: LAG_INTERVAL_MS })
+    for (const statistic of LAG_STATISTICS)
+      processRegistry.removeSingleMetric(`nodejs_eventloop_lag_${statistic}_seconds`)
   }
   return processRegistry
 }
