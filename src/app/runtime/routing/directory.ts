@@ -1,5 +1,6 @@
 import { clusterIdOf } from '../../../client/cluster-id.js'
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
+import { assert } from '../../../common/base/assert.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { APP_FORMAT } from '../../../common/base/library.js'
@@ -20,6 +21,9 @@ const TIME_SAMPLES = 8
 const CLOCK_WARNING_MS = 10_000
 /** While no host writes heartbeats, a caller samples the time this often, so that its estimate does not drift. */
 const TIME_SYNC_MS = 60_000
+
+/** A poll reads the registry again if the read of `startPoll` began longer ago than this. */
+const EARLY_READ_MS_MAX = 100
 
 /** Reads an app's registry together with each host's last heartbeat and its cluster time, for inspection. */
 export async function readAppRegistry(db: Holdfast, app: string) {
@@ -83,6 +87,8 @@ export class Directory {
   #registeredAt: number | null = null
   #cluster: string | null = null
   #hasWithdrawn = false
+  /** The read of `startPoll`, until a poll uses it, or this host registers and so changes the registry. */
+  #earlyRead: { readonly startedMs: number; readonly hasSucceeded: Promise<boolean> } | null = null
   #polls = 0
   /** The cluster time of this host's last heartbeat. It starts as infinity, so that the first one shows no gap. */
   #publishedMs = Number.POSITIVE_INFINITY
@@ -133,12 +139,26 @@ export class Directory {
     this.#sampleTime(versionMs(version as Version))
   }
 
+  /** Starts the next poll's read of the registry, so that it reaches the store together with a heartbeat. */
+  startPoll(): void {
+    const hasSucceeded = this.refresh().then(
+      () => true,
+      () => false,
+    )
+    this.#earlyRead = { startedMs: this.#ports.clock.monotonicMs(), hasSucceeded }
+  }
+
   /**
    * Does the periodic reads. Besides refreshing the view, a host checks other hosts for failures, and a caller reads the
    * time from a heartbeat. Returns whether this process has changed the registry.
    */
   async poll(): Promise<boolean> {
-    await this.refresh()
+    const early = this.#earlyRead
+    this.#earlyRead = null
+    const isRecent = early !== null && this.#ports.clock.monotonicMs() - early.startedMs <= EARLY_READ_MS_MAX
+    // The heartbeat has advanced the cluster's time since that read, which may end the liveness timeout of a worker.
+    if (isRecent && (await early.hasSucceeded)) this.#updateHosts(this.#registry)
+    else await this.refresh()
     if (this.self === null) await this.#readTime()
     const hasChanged = this.self !== null && (await this.#detector.check(this.self, this.#registry.hosts))
     if (hasChanged) await this.refresh()
@@ -160,6 +180,7 @@ export class Directory {
     try {
       const put = { put: keys.heartbeat(this.app, name), value: heartbeat, codec: 'msgpack' } as const
       const { version } = await this.#ports.db.batch([...registration, put])
+      if (this.#registeredAt === null) this.#earlyRead = null
       this.#registeredAt ??= version
       this.#onPublished(name, versionMs(version as Version))
     } catch (error) {
@@ -252,9 +273,14 @@ export class Directory {
     // Every change of the registry rewrites one marker row, so the scan is needed only if that row has a new version.
     const marker = before.version === 0 ? undefined : await db.getEntry(keys.registryChanged(this.app))
     if (marker?.version !== before.version) this.#registry = await readRegistry(db, this.app)
-    const { format, hosts, entityTypes, version } = this.#registry
-    this.formatGuard?.observe(format)
-    this.#sampleIfNewer(version)
+    this.formatGuard?.observe(this.#registry.format)
+    this.#sampleIfNewer(this.#registry.version)
+    this.#updateHosts(before)
+  }
+
+  #updateHosts(before: Registry): void {
+    const { hosts, entityTypes, version } = this.#registry
+    assert(this.#cluster !== null, 'the cluster is known once the registry has been read')
     const ownHosts = hostsOfCluster(hosts, this.#cluster)
     const workers = ownHosts.filter(([, { silentSinceMs, livenessTimeoutMs }]) => {
       const isRecent = silentSinceMs === null || silentSinceMs + livenessTimeoutMs >= this.#newestMs - HOST_EXPIRY_MS

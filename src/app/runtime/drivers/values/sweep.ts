@@ -7,7 +7,7 @@ import type { AppPorts } from '../../base/ports.js'
 import type { Shard } from '../../owner/shard.js'
 import { HostLink } from '../../routing/link.js'
 import type { Router } from '../../routing/router.js'
-import { examineValues, isNeeded } from '../../storage/values/liveness.js'
+import { examineValues, isNeeded, START_WITHIN_MS } from '../../storage/values/liveness.js'
 import { ValueStorage } from '../../storage/values/storage.js'
 
 /** After a pass, the sweep pauses for this long per value that it has kept, which bounds its share of the load. */
@@ -26,6 +26,12 @@ export class ValueSweeper {
   #dueAtMs: number
   #pausedUntilMs = 0
   #keptCount = 0
+  /**
+   * For each workflow whose bucket was empty, the monotonic time until which it is skipped, unless a run changes. A caller
+   * can upload an input without changing any run, so the bucket is swept again by the time that one could be garbage.
+   */
+  readonly #skippedUntilMs = new Map<string, number>()
+  #hasSkipped = false
 
   constructor(ports: AppPorts, router: Router, storage: ValueStorage) {
     this.#ports = ports
@@ -38,7 +44,14 @@ export class ValueSweeper {
    * Makes a pass due at once. A deployed app that has woken only to erase runs may be asleep before the next period.
    */
   onRunsErased(): void {
+    this.#skippedUntilMs.clear()
     this.#dueAtMs = 0
+  }
+
+  /** Called within a period of a write to any workflow's shard, by any host. A child uses the bucket of its root. */
+  onRunsChanged(): void {
+    this.#skippedUntilMs.clear()
+    if (this.#hasSkipped) this.#dueAtMs = 0
   }
 
   tick(): void {
@@ -48,14 +61,22 @@ export class ValueSweeper {
   async #pass(): Promise<void> {
     const { clock, limits, logger } = this.#ports
     this.#keptCount = 0
+    this.#hasSkipped = false
     this.#dueAtMs = clock.monotonicMs() + limits.timerIndexPeriodMs
     // No second pass starts while this one is running.
     this.#pausedUntilMs = Number.POSITIVE_INFINITY
     for (const [workflow, { category }] of [...this.#router.directory.entityTypes]) {
       if (category !== 'workflow' || !this.#isAssigned(workflow)) continue
-      await this.#sweep(workflow).catch((error: unknown) =>
-        logger.log('debug', `the sweep of the large values of ${workflow} will be repeated: ${messageOf(error)}`),
-      )
+      if (clock.monotonicMs() < (this.#skippedUntilMs.get(workflow) ?? 0)) {
+        this.#hasSkipped = true
+        continue
+      }
+      // This is set first, so that a change during the sweep removes it.
+      this.#skippedUntilMs.set(workflow, clock.monotonicMs() + START_WITHIN_MS)
+      await this.#sweep(workflow).catch((error: unknown) => {
+        this.#skippedUntilMs.delete(workflow)
+        logger.log('debug', `the sweep of the large values of ${workflow} will be repeated: ${messageOf(error)}`)
+      })
     }
     this.#pausedUntilMs = clock.monotonicMs() + PAUSE_MS_PER_VALUE * this.#keptCount
   }
@@ -65,6 +86,7 @@ export class ValueSweeper {
     const bucket = this.#storage.bucketOf(workflow)
     const deps = { db: this.#ports.db, app: directory.app, entityTypes: directory.entityTypes }
     for await (const { key, version, isGarbage } of examineValues(deps, this.#storage, workflow, directory.nowMs())) {
+      this.#skippedUntilMs.delete(workflow)
       if (!this.#isAssigned(workflow)) return
       if (!isGarbage) {
         this.#keptCount++

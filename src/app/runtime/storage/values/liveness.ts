@@ -23,7 +23,7 @@ import { readTail } from '../../base/log.js'
 import type { ValueStorage } from './storage.js'
 
 /** An input is stored before its run exists. The start follows within the timeout of a call, which is at most ten minutes. */
-const START_WITHIN_MS = 15 * 60_000
+export const START_WITHIN_MS = 15 * 60_000
 /** The number of elements with which a key names its root, and each descendant. */
 const ROOT_ELEMENTS = 4
 const CHILD_ELEMENTS = 3
