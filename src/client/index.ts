@@ -7,6 +7,7 @@
 export type { Role } from '../common/access/policy.js'
 export type { Duration } from '../common/base/duration.js'
 export { type ErrorCode, HoldfastError } from '../common/base/errors.js'
+export type { Instant } from '../common/base/instant.js'
 export type { LeveledLogger } from '../common/base/logger.js'
 export type { TupleElement } from '../common/base/tuple.js'
 export type { Codec } from '../common/protocol/codecs.js'

@@ -5,6 +5,7 @@ import type { Holdfast } from '../client/types.js'
 import { type ExpectedType, expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { assert } from '../common/base/assert.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
+import type { Instant } from '../common/base/instant.js'
 import { type LimitValues, limits } from '../common/base/limits.js'
 import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
 import { expectNodeId, type InjectedFault, type ScheduledFault, toFaultAction, toPlannedFault } from './faults.js'
@@ -37,7 +38,7 @@ export interface SimulateOptions {
    * The time at which the clocks start: a Date, or milliseconds since the Unix epoch, from 2002 to 2099.
    * @defaultValue 2027-01-15T08:00:00Z
    */
-  readonly startAt?: Date | number | undefined
+  readonly startAt?: Instant | number | undefined
   /**
    * Faults that occur in addition to those that you inject. `'random'` adds crashes, partitions, pauses, disk faults
    * and clock faults of nodes and hosts, chosen by the seed. An array schedules faults of your choice.

@@ -1,6 +1,7 @@
 import type { Holdfast } from '../../client/types.js'
 import type { ExpectedType } from '../../common/base/arguments.js'
 import type { Duration } from '../../common/base/duration.js'
+import type { Instant } from '../../common/base/instant.js'
 import type { App } from '../model/app-types.js'
 import type { ClientLimits } from './admission/client-limits.js'
 import type { Exposure } from './expose.js'
@@ -10,7 +11,7 @@ import type { WrappedNodeHandler } from './node-handler.js'
  * The result of `authenticate`: the caller's name, which cannot contain "/", or null for an anonymous caller. With
  * `expiresAt`, in milliseconds since the Unix epoch, the caller's streams end at that time.
  */
-export type Authentication = string | null | { readonly caller: string; readonly expiresAt: number | Date }
+export type Authentication = string | null | { readonly caller: string; readonly expiresAt: number | Instant }
 
 /** What both `authenticate` and `fetch` get with a request. */
 export interface RequestContext {

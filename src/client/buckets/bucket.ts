@@ -3,6 +3,7 @@ import { expectArgument, expectNoExtraArguments, formatArgument, invalidArgument
 import { isBytes } from '../../common/base/bytes.js'
 import type { Duration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import type { Instant } from '../../common/base/instant.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import { ConditionFailedError, conditionsOf } from '../data/conditions.js'
 import type { Entry } from '../data/entries.js'
@@ -123,7 +124,7 @@ export class BucketClient implements Bucket {
 
   async expire(
     key: BucketKey,
-    ttl: Duration | Date | null,
+    ttl: Duration | Instant | null,
     options: BucketChangeOptions = {},
   ): Promise<{ updated: boolean; version: number }> {
     this.#context.core.expectRoom()

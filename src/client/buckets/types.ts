@@ -2,6 +2,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import type { Duration } from '../../common/base/duration.js'
+import type { Instant } from '../../common/base/instant.js'
 import type { TupleElement } from '../../common/base/tuple.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { ConditionOptions } from '../data/conditions.js'
@@ -205,7 +206,7 @@ export interface Bucket {
    */
   expire(
     key: BucketKey,
-    ttl: Duration | Date | null,
+    ttl: Duration | Instant | null,
     options?: BucketChangeOptions,
   ): Promise<{ updated: boolean; version: number }>
   /**

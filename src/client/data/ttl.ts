@@ -1,5 +1,6 @@
 import { invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
+import { epochMsOf, type Instant, isInstant } from '../../common/base/instant.js'
 import type { Expiry } from '../../common/protocol/writes.js'
 
 /**
@@ -8,7 +9,7 @@ import type { Expiry } from '../../common/protocol/writes.js'
  */
 export interface TtlOptions {
   /**
-   * Deletes the key after this time, or at this Date, by the cluster's clock. That is 1 ms to 100 years from now, and a Date
+   * Deletes the key after this time, or at this instant, by the cluster's clock. That is 1 ms to 100 years from now, and an instant
    * outside these bounds counts as the nearer one. A put replaces the key's expiry, so a put without `ttl` removes it, and
    * one with `new Date(entry.expiresAt)` keeps it. An increment sets it only when it creates the key. A number large enough
    * to be a timestamp, such as `Date.now() + 60_000`, is rejected.
@@ -18,15 +19,16 @@ export interface TtlOptions {
    *
    * @defaultValue no expiry
    */
-  readonly ttl?: Duration | Date
+  readonly ttl?: Duration | Instant
 }
 
 /** Validates the `ttl` option. */
 export function expiryOf({ ttl }: TtlOptions): Expiry {
-  if (ttl instanceof Date) {
-    if (Number.isNaN(ttl.getTime()))
+  if (isInstant(ttl)) {
+    const expiresAt = epochMsOf(ttl)
+    if (Number.isNaN(expiresAt))
       throw invalidArgument('ttl', String(ttl), 'a valid Date; a key without a TTL has no expiresAt')
-    return { expiresAt: Math.max(0, ttl.getTime()) }
+    return { expiresAt: Math.max(0, expiresAt) }
   }
   return { ttlMs: ttl === undefined ? undefined : durationMs('ttl', ttl, { minMs: 1, takesDate: true }) }
 }

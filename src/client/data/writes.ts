@@ -2,6 +2,7 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import type { Duration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
+import type { Instant } from '../../common/base/instant.js'
 import { limits } from '../../common/base/limits.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
@@ -47,7 +48,7 @@ export function deleteWrite(key: KeyInput): Delete {
   return { kind: 'delete', key: expectNoTableKey(encodeKey(key)) }
 }
 
-export function expireWrite(key: KeyInput, ttl: Duration | Date | null): Expire {
+export function expireWrite(key: KeyInput, ttl: Duration | Instant | null): Expire {
   // A missing argument must not make the key permanent.
   if (ttl === undefined) throw invalidArgument('ttl', ttl, 'a duration, or null to remove the TTL')
   return { kind: 'expire', key: expectNoTableKey(encodeKey(key)), ...(ttl !== null && expiryOf({ ttl })) }

@@ -5,6 +5,7 @@ import type { Duration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import type { Key, Version } from '../../common/base/ids.js'
+import type { Instant } from '../../common/base/instant.js'
 import { contains, difference, intersection, keySpan } from '../../common/base/span.js'
 import { withoutWaiters } from '../../common/base/waiter-keys.js'
 import type { Codec } from '../../common/protocol/codecs.js'
@@ -106,7 +107,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
     this.#buffer([incrementWrite(key, more.length === 0 ? 1 : by, options, this.#deps.codec)])
   }
 
-  expire(key: KeyInput, ttl: Duration | Date | null, ...extra: unknown[]): Promise<boolean> {
+  expire(key: KeyInput, ttl: Duration | Instant | null, ...extra: unknown[]): Promise<boolean> {
     return this.#trackWrite(async () => {
       expectNoExtraArguments('tx.expire', extra, 'pass a condition to tx.check')
       const { key: stored, ttlMs, expiresAt } = expireWrite(key, ttl)

@@ -2,6 +2,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import type { Duration } from '../../common/base/duration.js'
+import type { Instant } from '../../common/base/instant.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { ConditionOptions } from '../data/conditions.js'
 import type { Entry, RawOptions } from '../data/entries.js'
@@ -76,7 +77,7 @@ export interface Transaction extends Reader {
    * Makes `key` expire after `ttl` from the commit, at a Date, or never for null, and returns whether it exists. Unlike
    * {@link Holdfast.expire}, this reads the value and writes it again. Await it before other writes to the key.
    */
-  expire(key: KeyInput, ttl: Duration | Date | null): Promise<boolean>
+  expire(key: KeyInput, ttl: Duration | Instant | null): Promise<boolean>
   /** Deletes all keys of a span, and returns their number. Each counts as a write. Await it before other writes. */
   deleteRange(span: SpanOptions): Promise<number>
   /**

@@ -1,5 +1,7 @@
 import { bestEffort } from './best-effort.js'
 import { HoldfastError } from './errors.js'
+import { isTemporalInstant } from './instant.js'
+import { classTagOf, isTemporalDuration } from './parse-duration.js'
 
 const isString = (value: unknown) => typeof value === 'string'
 const isStrings = (value: unknown) => Array.isArray(value) && value.every(isString)
@@ -21,9 +23,11 @@ const kinds = {
   'a string or a function': (value: unknown) => isString(value) || typeof value === 'function',
   'a string or null': (value: unknown) => isString(value) || value === null,
   // Checks only the type. `durationMs` parses the value and checks its bounds.
-  'a duration': (value: unknown) => isString(value) || typeof value === 'number',
-  'a duration or a Date': (value: unknown) => isString(value) || typeof primitiveOf(value) === 'number',
-  'a number or a Date': (value: unknown) => Number.isFinite(primitiveOf(value)),
+  'a duration': (value: unknown): boolean => isString(value) || typeof value === 'number' || isTemporalDuration(value),
+  "a duration or 'forever'": (value: unknown) => isString(value) || Number.isFinite(value) || isTemporalDuration(value),
+  'a duration or a Date': (value: unknown) =>
+    isString(value) || isTemporalDuration(value) || isTemporalInstant(value) || typeof primitiveOf(value) === 'number',
+  'a number or a Date': (value: unknown) => isTemporalInstant(value) || Number.isFinite(primitiveOf(value)),
   'an array': (value: unknown) => Array.isArray(value),
   'an array of strings': isStrings,
   'a string or an array': (value: unknown) => isString(value) || Array.isArray(value),
@@ -78,9 +82,11 @@ export function expectOptionNames(options: object, names: readonly string[]): vo
   throw new HoldfastError('INVALID_ARGUMENT', message)
 }
 
-/** A date, collection or byte array in place of the options is misplaced data, although it may have no unknown field. */
+/** A time, duration, collection or byte array in place of the options is misplaced data, although it may have no unknown field. */
 export function canBeOptions(value: unknown): value is object {
   if (!isObject(value)) return false
+  const tag = classTagOf(value)
+  if (typeof tag === 'string' && tag.startsWith('Temporal.')) return false
   return !(value instanceof Date || value instanceof Map || value instanceof Set || ArrayBuffer.isView(value))
 }
 

@@ -1,5 +1,5 @@
 import { invalidArgument } from './arguments.js'
-import { DAY_MS, type Duration, parseDuration, UNIT_MS } from './parse-duration.js'
+import { DAY_MS, type Duration, isTemporalDuration, parseDuration, UNIT_MS } from './parse-duration.js'
 
 export { type Duration, parseDuration }
 
@@ -15,9 +15,9 @@ const TIMEOUT_MS_MAX = 24 * DAY_MS
 const EXAMPLE_MS = 5_000
 
 /** Formats milliseconds in the largest unit that divides them: 90,000 becomes `90s`. */
-export function formatDuration(ms: number): Exclude<Duration, number> {
+export function formatDuration(ms: number): Extract<Duration, string> {
   const [unit, size] = Object.entries(UNIT_MS).find(([, size]) => ms >= size && ms % size === 0) ?? ['ms', 1]
-  return `${ms / size}${unit}` as Exclude<Duration, number>
+  return `${ms / size}${unit}` as Extract<Duration, string>
 }
 
 interface DurationRules {
@@ -39,9 +39,25 @@ export function durationMs(name: string, value: unknown, rules: DurationRules = 
   if (maxMs > DURATION_NUMBER_MAX) expectNoTimestamp(name, value, rules)
   const ms = parseDuration(value)
   if (ms >= minMs && ms <= maxMs) return Math.ceil(ms)
+  expectNoCalendarUnits(name, value, rules)
   const bounds = `from ${formatDuration(minMs)} to ${maxMs === DURATION_MS_MAX ? '100 years' : formatDuration(maxMs)}`
   const example = formatDuration(Math.min(Math.max(EXAMPLE_MS, minMs), maxMs))
   throw invalidArgument(name, value, `a duration ${bounds}, in milliseconds or as a string such as '${example}'`)
+}
+
+/** Like {@link durationMs}, but a string or a `Temporal.Duration` may be negative. Callers differ in how they treat numbers. */
+export function durationMsWithSign(name: string, value: unknown, rules?: DurationRules): number {
+  if (typeof value === 'string' && value.startsWith('-')) return -durationMs(name, value.slice(1))
+  if (isTemporalDuration(value) && parseDuration(value) < 0) return parseDuration(value)
+  return durationMs(name, value, rules)
+}
+
+/** @throws HoldfastError `INVALID_ARGUMENT` if the option `name` is a `Temporal.Duration` with years, months or weeks. */
+export function expectNoCalendarUnits(name: string, value: unknown, { takesDate = false }: DurationRules = {}): void {
+  if (!isTemporalDuration(value) || !Number.isNaN(parseDuration(value))) return
+  const problem = 'a duration without years, months or weeks, whose length depends on the calendar'
+  const orDeadline = takesDate ? ', or pass a deadline, such as zonedDateTime.add(duration).toInstant()' : ''
+  throw invalidArgument(name, value, `${problem}; write it in days, such as { days: 7 }${orDeadline}`)
 }
 
 /** Whether a value that was given as a duration is a number too large to be one. */

@@ -28,15 +28,16 @@ beforeAll(async () => {
   const cluster = await startLocalCluster({ nodes: 1 })
   const logger = toLeveledLogger({ log: (_, text, fields) => void lines.push({ text, ...fields }) })
   endpoints = cluster.endpoints
-  db = await connect({ endpoints, timeout: '1m' })
+  db = await connect({ endpoints, timeout: Temporal.Duration.from({ minutes: 1 }) })
   app = await createApp(db, {
     name: 'a',
     modules: [tasks],
     isolatedModule,
     logger,
     tracing: true,
-    timeout: '1m',
-    watchdogTimeout: 0,
+    // The host must convert this before it sends it to a subprocess.
+    timeout: Temporal.Duration.from({ minutes: 1 }),
+    watchdogTimeout: new Temporal.Duration(),
   })
   return async () => {
     await app.close()

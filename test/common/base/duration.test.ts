@@ -17,6 +17,25 @@ it.each(['', '5', 's', '5 s', '5S', '-5s', '1.2.3s', '1h30m', '36526d', -1, Numb
   (value) => expect(() => durationMs('wait', value)).toThrow(/^wait is .*; expected a duration from 0ms to 100 years/),
 )
 
+it.each([
+  ['PT0S', 0],
+  ['PT0.000000001S', 1],
+  ['PT1.1S', 1_100],
+  ['P1DT2H3M4.005S', 93_784_005],
+  ['P36525D', 36_525 * 86_400_000],
+])('the Temporal.Duration %s is %d ms', (text, ms) => expect(durationMs('wait', Temporal.Duration.from(text))).toBe(ms))
+
+it.each(['P1Y', 'P1M', 'P1W', '-P1W'])('the Temporal.Duration %s is refused, as by its own total()', (text) => {
+  const duration = Temporal.Duration.from(text)
+  expect(() => duration.total('milliseconds')).toThrow(RangeError)
+  expect(() => durationMs('wait', duration)).toThrow('without years, months or weeks')
+})
+
+it.each([Temporal.Duration.from('-PT1S'), Temporal.Instant.from('2027-01-31T00:00Z'), { seconds: 1 }])(
+  '%j is no length of time',
+  (value) => expect(() => durationMs('wait', value)).toThrow('expected a duration from 0ms'),
+)
+
 it("a timeout must be positive, and short enough for Node's timers", () => {
   expect([timeoutMs('timeout', 1), timeoutMs('timeout', '24d')]).toEqual([1, 2_073_600_000])
   for (const value of [0, '25d']) expect(() => timeoutMs('timeout', value)).toThrow('from 1ms to 24d')

@@ -87,7 +87,7 @@ export function consumer<E>(
     batch: 'an object or undefined',
     maxAttempts: count,
     timeout: duration,
-    retentionHold: 'a string or a number or undefined',
+    retentionHold: "a duration or 'forever' or undefined",
   })
   expectOptions(options.batch ?? {}, { maxSize: count, maxBytes: count, linger: duration })
   expectArgument("the consumer's handler", handler, 'a function')

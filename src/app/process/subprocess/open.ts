@@ -2,14 +2,17 @@
 import { pathToFileURL } from 'node:url'
 import { connectionOf } from '../../../client/connections.js'
 import type { Holdfast } from '../../../client/types.js'
+import type { Duration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { maskedTexts } from '../../model/entity/calls/masking.js'
 import { messageOf } from '../../model/entity/calls/outcome.js'
 import { tasksIn } from '../../model/workflow/api/task.js'
+import { callTimeoutMs } from '../../runtime/caller/handle.js'
 import { SubprocessPool } from './pool.js'
 import { IS_SUBPROCESS, type LoadRequest } from './protocol.js'
 
-interface IsolationOptions extends Partial<LoadRequest['app']> {
+interface IsolationOptions extends Partial<Omit<LoadRequest['app'], 'timeout'>> {
+  readonly timeout?: Duration | undefined
   readonly name: string
   readonly modules: readonly object[]
   readonly isolatedModule?: string | undefined
@@ -48,7 +51,8 @@ export async function openSubprocessPool(db: Holdfast, options: IsolationOptions
   }
   const module = isolatedModule.startsWith('file:') ? isolatedModule : pathToFileURL(isolatedModule).href
   const { credentials, addresses } = connectionOf(db)
-  const app = { name, timeout, insecure, tracing }
+  // A `Temporal.Duration` cannot be sent to another process.
+  const app = { name, timeout: timeout === undefined ? undefined : callTimeoutMs(timeout), insecure, tracing }
   const pool = new SubprocessPool(
     () => ({ module, tasks, app, maskedTexts: maskedTexts(), cluster: { ...credentials, endpoints: addresses() } }),
     hostMemoryMb,

@@ -2,7 +2,6 @@
 
 import { deserialize, serialize } from 'node:v8'
 import type { CredentialOptions } from '../../../client/credentials.js'
-import type { Duration } from '../../../common/base/duration.js'
 import type { LogLevel } from '../../../common/base/ports.js'
 import type { LogFields } from '../../model/entity/calls/log-fields.js'
 import { NonRetryableError, RetryAfter, SkipBranch } from '../../model/workflow/api/task.js'
@@ -32,7 +31,7 @@ export interface LoadRequest {
   readonly cluster: CredentialOptions & { readonly endpoints: readonly string[] }
   readonly app: {
     name: string
-    timeout: Duration | undefined
+    timeout: number | undefined
     insecure: boolean | undefined
     tracing: boolean | undefined
   }

@@ -1,5 +1,5 @@
 import { expectArgument } from '../../../common/base/arguments.js'
-import { type Duration, durationMs, expectNoTimestamp } from '../../../common/base/duration.js'
+import { type Duration, durationMsWithSign, expectNoTimestamp } from '../../../common/base/duration.js'
 import type { Clock } from '../../../common/base/ports.js'
 import { boundToVirtualTime } from './timer-guard.js'
 
@@ -45,7 +45,5 @@ export function virtualClockOf({ wallMs, setTimer }: Clock, onError: (error: unk
 export function signedDurationMs(name: string, value: Duration): number {
   expectNoTimestamp(name, value)
   if (typeof value === 'number' && Number.isFinite(value)) return value
-  return typeof value === 'string' && value.startsWith('-')
-    ? -durationMs(name, value.slice(1))
-    : durationMs(name, value)
+  return durationMsWithSign(name, value)
 }

@@ -1,6 +1,7 @@
 /** The public types of the builder `w`, with which the function of a graph declares its steps. */
 
 import type { Duration } from '../../../../common/base/duration.js'
+import type { Instant } from '../../../../common/base/instant.js'
 import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'
 import type { Task } from './task-types.js'
 import type { AnySignals, ChildRunOptions, StepError, StepOutcome, Workflow } from './types.js'
@@ -33,7 +34,7 @@ export interface WaitForSignalOptions {
    * is the time at which the wait ends.
    * @defaultValue no limit
    */
-  readonly timeout?: Duration | Date
+  readonly timeout?: Duration | Instant
   /**
    * With `'skip'`, a timeout skips this step and those that require it, and the run completes without undoing anything.
    * With `'fail'`, the run fails and runs its compensations, whatever `onFailure` says.
@@ -156,7 +157,7 @@ export interface StepBuilder<Signals = AnySignals> {
     ? <T>(name: string, options?: WaitForSignalOptions) => Ref<T>
     : <Name extends keyof Signals>(name: Name, options?: WaitForSignalOptions) => Ref<Signals[Name]>
   /** Adds a durable timer, for a duration or until a Date. Use it with `w.after` to delay other steps. */
-  sleep(duration: Duration | Date): Ref<void>
+  sleep(duration: Duration | Instant): Ref<void>
 }
 
 /** Builds the graph of a run, which can have up to 1,000 steps. */

@@ -1,6 +1,7 @@
 /** The public types with which callers start runs, list them, and work with a single one. */
 
 import type { Duration } from '../../../../common/base/duration.js'
+import type { Instant } from '../../../../common/base/instant.js'
 import type { DataArguments } from './sent-types.js'
 import type {
   AnyPublished,
@@ -218,7 +219,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
 /** The options of `run.signal`. */
 export interface SignalOptions {
   /** When a graph gets the signal, in cluster time. A workflow function takes no scheduled signals. */
-  readonly at?: number | Date | undefined
+  readonly at?: number | Instant | undefined
   /** Makes the call safe to repeat. */
   readonly idempotencyKey?: string | undefined
   /** The `question` of the wait that this answers. Unless that is open and unanswered, the rejection is `NOT_WAITING`. */
@@ -318,9 +319,9 @@ export interface RunFilter {
   /** Matches only the open runs that the current code cannot replay. See {@link RunCodeCounts.diverged}. */
   readonly diverged?: true | undefined
   /** Matches only runs whose `updatedAt` is at or after this time, in milliseconds since the Unix epoch. */
-  readonly since?: number | Date | undefined
+  readonly since?: number | Instant | undefined
   /** Matches only runs whose `updatedAt` is before this time. */
-  readonly until?: number | Date | undefined
+  readonly until?: number | Instant | undefined
   /** For pagination: the last run of the previous page. */
   readonly after?: Pick<RunSummary, 'id' | 'updatedAt'> | undefined
   /**

@@ -12,6 +12,7 @@
 import { clusterIdOf } from '../../../../client/cluster-id.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { epochMsOf } from '../../../../common/base/instant.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { decodeCommit } from '../../../model/entity/log/commit.js'
 import { formatOfSnapshot } from '../../../model/entity/log/log-policy.js'
@@ -227,9 +228,9 @@ export async function* searchRuns(
     limit = Number.POSITIVE_INFINITY,
   }: Omit<RunFilter, 'workflow' | 'status'>,
 ): AsyncGenerator<RunSummary> {
-  const sinceMs = Math.ceil(Number(since))
+  const sinceMs = Math.ceil(epochMsOf(since))
   // Only runs that are older than `last` are yielded. The empty id sorts first, so `until` itself is excluded.
-  let last: RunPosition = { updatedAt: Math.ceil(Number(until)), id: '' }
+  let last: RunPosition = { updatedAt: Math.ceil(epochMsOf(until)), id: '' }
   if (after !== undefined && compareRuns(after, last) < 0) last = after
   if (last.updatedAt < sinceMs) return
   const records = await readShardRecords(db, workflow)
@@ -278,7 +279,7 @@ export async function selectOpenRuns(
   { status, labels, diverged, since = 0, until = Number.MAX_SAFE_INTEGER, after, limit }: Omit<RunFilter, 'workflow'>,
 ): Promise<RunSummary[]> {
   const statuses = OPEN_STATUSES.filter((each) => each === (status ?? each))
-  const [sinceMs, untilMs] = [Math.ceil(Number(since)), Math.ceil(Number(until))]
+  const [sinceMs, untilMs] = [Math.ceil(epochMsOf(since)), Math.ceil(epochMsOf(until))]
   if (statuses.length === 0 || untilMs <= sinceMs) return []
   const selected = new Map<string, RunSummary>()
   const consider = (run: RunSummary) => {
