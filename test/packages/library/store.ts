@@ -1,4 +1,4 @@
-import { connect } from 'holdfast'
+import { connect, type PutOptions } from 'holdfast'
 import { table } from 'holdfast/tables'
 import { z } from 'zod'
 
@@ -15,3 +15,6 @@ export const rows = users.in(db)
 export const indexes = rows.index
 export const { byEmail, byPlan } = rows.index
 export const firstPage = () => rows.scanPage()
+
+/** Its type has the members of `Duration` and `Instant` that stand for Temporal's values. */
+export const objectTtlOf = ({ ttl }: PutOptions) => (typeof ttl === 'object' ? ttl : undefined)
