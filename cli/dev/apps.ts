@@ -12,6 +12,7 @@ import { deployKeys } from '../../src/common/base/app-keys.js'
 import { bundleApp } from '../../src/platform/deploy/bundle.js'
 import { APP_OUTPUT, followLogs } from '../../src/platform/deploy/logs.js'
 import { updateEnv } from '../../src/platform/deploy/operations.js'
+import { CompileCache } from '../../src/platform/deploy/packaging/compile-cache.js'
 import type { AppSpec } from '../../src/platform/deploy/rows.js'
 import { generateSecretsKey, SecretsKey } from '../../src/platform/deploy/secrets.js'
 import type { Activated, DeployContext } from '../../src/platform/deploy/types.js'
@@ -118,6 +119,7 @@ function deployOnSave(
 ): () => void {
   const envNames = new Set<string>()
   const report = (error: Error) => log(`error: ${error.message}`)
+  const cache = new CompileCache()
   let hasFailed = false
 
   /** Fails if the file is refused, so that no release runs without its variables. */
@@ -128,7 +130,11 @@ function deployOnSave(
   }
 
   async function deployIfChanged(resolveConflict: StateChangeDeps['resolve']): Promise<Activated> {
-    const bundle = await bundleApp(file, { embedsSources: inspect !== undefined, onFile: (path) => watcher.add(path) })
+    const bundle = await bundleApp(file, {
+      cache,
+      embedsSources: inspect !== undefined,
+      onFile: (path) => watcher.add(path),
+    })
     // A deploy that has failed may have adapted the stored entities to its code.
     const unchanged = hasFailed ? undefined : await findUnchangedRelease(deployment, bundle)
     if (unchanged !== undefined) {

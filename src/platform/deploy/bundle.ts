@@ -5,6 +5,7 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { packageVersion } from '../../common/process/package.js'
 import { encodeIndex } from './file-index.js'
 import { Compiler } from './packaging/compile.js'
+import type { CompileCache } from './packaging/compile-cache.js'
 import { indexFiles } from './packaging/index-files.js'
 import { selectFiles } from './packaging/select.js'
 import type { Bundle } from './types.js'
@@ -23,6 +24,8 @@ export interface BundleOptions {
   readonly cwd?: string
   /** Whether source maps contain the sources, which a browser's debugger cannot read from disk. */
   readonly embedsSources?: boolean
+  /** Keeps the compiled modules for the next build, which must not begin before this one has ended. */
+  readonly cache?: CompileCache | undefined
 }
 
 /** Its `code` is an encoded `FileIndex`. */
@@ -38,12 +41,14 @@ export interface BuildResult extends Omit<Bundle, 'author'> {
  * the files exceed the limits of a release.
  */
 export async function bundleApp(file: string, options: BundleOptions = {}): Promise<BuildResult> {
-  const { onFile = () => {}, cwd = '.', embedsSources = false } = options
+  const { onFile = () => {}, cwd = '.', embedsSources = false, cache } = options
   await expectAppFile(file)
+  await cache?.dropStale({ embedsSources })
   const { compiled, selection } = await collect(await realpath(file), {
     cwd: await realpath(cwd),
     onFile,
     embedsSources,
+    cache,
   })
   const { index, chunks } = await indexFiles(selection, compiled)
   const code = encodeIndex(index)

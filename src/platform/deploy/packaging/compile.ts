@@ -5,10 +5,11 @@
 import { readFile } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { stripVTControlCharacters } from 'node:util'
-import type { ImportKind, Plugin } from 'rolldown'
+import { isDeepStrictEqual, stripVTControlCharacters } from 'node:util'
+import type { Plugin } from 'rolldown'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { decodeText } from '../../../common/process/user-text.js'
+import { Compilation, type CompileCache, type Link, type LinkKind, RESOLVE_OPTIONS } from './compile-cache.js'
 import { translateMainCheck } from './main-check.js'
 import { adapterOf, outputPathOf } from './outputs.js'
 import { installedPackageOf, isProvided, packageNameOf } from './packages.js'
@@ -24,8 +25,6 @@ const CONCURRENCY = 8
 /** The prefixes of virtual modules: one that requires a file, and one that also loads it in the order of the imports. */
 const REQUIRE = '\0require:'
 const IMPORT = '\0import:'
-
-type LinkKind = ImportKind | 'export-all'
 
 export interface CompiledApp {
   /** The app's source file. */
@@ -48,6 +47,7 @@ interface CompilerOptions {
   readonly embedsSources: boolean
   /** The TypeScript files that the app may load by their paths, whether or not it imports them. */
   readonly loadedByPath: ReadonlySet<string>
+  readonly cache?: CompileCache | undefined
 }
 
 export class Compiler {
@@ -55,16 +55,19 @@ export class Compiler {
   readonly #onFile: (path: string) => void
   readonly #source: string
   readonly #loadedByPath: ReadonlySet<string>
+  readonly #cache: CompileCache | undefined
   readonly #outputs = new Map<string, CompiledModule>()
   readonly #inlined = new Set<string>()
-  /** For each module that has been found, whether it is CommonJS. */
-  readonly #modules = new Map<string, Promise<boolean>>()
+  readonly #modules = new Set<string>()
+  /** For each module that is imported, whether it is CommonJS. */
+  readonly #isRequired = new Map<string, Promise<boolean>>()
   readonly #queue: string[] = []
   readonly #queued = new Set<string>()
   readonly #problems = new Set<string>()
   readonly #warnings: string[] = []
 
-  constructor(source: string, { onFile, embedsSources, loadedByPath }: CompilerOptions) {
+  constructor(source: string, { onFile, embedsSources, loadedByPath, cache }: CompilerOptions) {
+    this.#cache = cache
     this.#loadedByPath = loadedByPath
     this.#embedsSources = embedsSources
     this.#source = source
@@ -87,7 +90,7 @@ export class Compiler {
     }
     // That the app loads these is a guess, so their problems are only warnings.
     const files = [...this.#loadedByPath]
-    for (const file of files) this.#modules.set(file, isCommonJs(file))
+    for (const file of files) this.#modules.add(file)
     for (const problem of await this.#compileAll(files))
       this.#warnings.push(`a module that the app may load by its path cannot be compiled: ${problem}`)
     return this.#result()
@@ -97,8 +100,12 @@ export class Compiler {
   async #compileAll(files: readonly string[]): Promise<string[]> {
     this.#problems.clear()
     for (const file of files) this.#enqueue(file)
-    while (this.#queue.length > 0)
-      await Promise.all(this.#queue.splice(0, CONCURRENCY).map((file) => this.#compile(file)))
+    while (this.#queue.length > 0) {
+      const batch = this.#queue.splice(0, CONCURRENCY)
+      const compilations = await Promise.all(batch.map((file) => this.#compilationOf(file)))
+      // The release must not depend on which file was ready first, and thus on which ones were cached.
+      for (const [at, file] of batch.entries()) this.#add(file, compilations[at]!)
+    }
     return [...this.#problems]
   }
 
@@ -113,7 +120,7 @@ export class Compiler {
       const adapter = this.#loadedByPath.has(module.source) ? await adapterOf(module) : null
       if (adapter !== null) outputs.set(adapter.path, Buffer.from(adapter.text))
     }
-    const modules = new Set([source, ...this.#modules.keys()])
+    const modules = new Set([source, ...this.#modules])
     return {
       source,
       entry: outputPathOf(source, this.#loadedByPath),
@@ -125,31 +132,55 @@ export class Compiler {
     }
   }
 
-  /** Returns the path that the compiled module will have. */
-  #enqueue(file: string): string {
+  #enqueue(file: string): void {
     if (!this.#queued.has(file)) this.#queue.push(file)
     this.#queued.add(file)
-    return outputPathOf(file, this.#loadedByPath)
   }
 
-  async #compile(file: string): Promise<void> {
-    try {
-      const code = await this.#build(file)
-      this.#outputs.set(outputPathOf(file, this.#loadedByPath), { source: file, code })
-    } catch (error) {
-      const { errors = [error as Error] } = error as { errors?: Error[] }
-      for (const { message } of errors) this.#problems.add(plain(message))
+  #add(file: string, { code, problems, warnings, links, inlined }: Compilation): void {
+    if (code !== null) this.#outputs.set(outputPathOf(file, this.#loadedByPath), { source: file, code })
+    for (const problem of problems) this.#problems.add(problem)
+    this.#warnings.push(...warnings)
+    for (const path of [...inlined].sort()) this.#inlined.add(path)
+    for (const { target, isCompiled } of links.toSorted((a, b) => (a.target < b.target ? -1 : 1))) {
+      this.#modules.add(target)
+      if (isCompiled) this.#enqueue(target)
     }
   }
 
-  async #build(file: string): Promise<string> {
+  async #compilationOf(file: string): Promise<Compilation> {
+    if (this.#cache === undefined) return this.#compile(file)
+    const cached = this.#cache.get(file)
+    const isUsable = cached !== undefined && (await this.#hasSameLinks(file, cached))
+    if (!isUsable) return this.#cache.fill(file, () => this.#compile(file))
+    for (const path of cached.hashes.keys()) this.#onFile(path)
+    return cached
+  }
+
+  /** A link changes if its target turns into CommonJS, for example, or is now loaded by its path. */
+  async #hasSameLinks(file: string, { links }: Compilation): Promise<boolean> {
+    const current = Promise.all(links.map(({ target, kind }) => this.#link(file, target, kind)))
+    return isDeepStrictEqual(await current.catch(() => null), links)
+  }
+
+  async #compile(file: string): Promise<Compilation> {
+    const compilation = new Compilation()
+    try {
+      compilation.code = await this.#build(file, compilation)
+    } catch (error) {
+      const { errors = [error as Error] } = error as { errors?: Error[] }
+      for (const { message } of errors) compilation.problems.push(plain(message))
+    }
+    return compilation
+  }
+
+  async #build(file: string, compilation: Compilation): Promise<string> {
     const { build } = await loadRolldown()
+    const { problems, warnings } = compilation
     const { output } = await build({
+      ...RESOLVE_OPTIONS,
       input: file,
       write: false,
-      platform: 'node',
-      // These are the rules of Node.js. A bundler's would choose files that it cannot load, or a second copy of a package.
-      resolve: { conditionNames: ['node', 'node-addons', 'module-sync'], mainFields: ['main'] },
       makeAbsoluteExternalsRelative: false,
       transform: {
         // This lowers decorators, which Node.js lacks, and `await using`. Natively that takes fewer microtasks, which can
@@ -157,11 +188,16 @@ export class Compiler {
         target: 'es2025',
         define: { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
       },
-      plugins: [translateMainCheck(file), this.#imports(file), rawText(this.#onFile), this.#recordInlined],
+      plugins: [
+        recordFiles(compilation, this.#onFile),
+        translateMainCheck(file),
+        this.#imports(file, compilation),
+        rawText(compilation),
+      ],
       onLog: (level, { code, exporter, message }) => {
         if (code === 'UNRESOLVED_IMPORT')
-          this.#problems.add(`${displayPath(file)} imports ${exporter}, which cannot be found: install it with npm`)
-        else if (level === 'warn' && code !== 'PLUGIN_TIMINGS') this.#warnings.push(plain(message))
+          problems.push(`${displayPath(file)} imports ${exporter}, which cannot be found: install it with npm`)
+        else if (level === 'warn' && code !== 'PLUGIN_TIMINGS') warnings.push(plain(message))
       },
       output: {
         format: 'esm',
@@ -177,19 +213,9 @@ export class Compiler {
     return output[0].code
   }
 
-  /** The output's own list of modules lacks those whose constants were folded into their importer. */
-  readonly #recordInlined: Plugin = {
-    name: 'holdfast-inlined',
-    moduleParsed: ({ id }) => {
-      if (!isAbsolute(id)) return
-      if (id.endsWith('.json')) this.#inlined.add(id)
-      if (id.endsWith(RAW_SUFFIX)) this.#inlined.add(id.slice(0, -RAW_SUFFIX.length))
-    },
-  }
-
   /** Turns each import of `file` into the relative path of a file in the release. JSON and text are inlined. */
-  #imports(file: string): Plugin {
-    const link = (target: string, kind: LinkKind) => this.#link(file, target, kind)
+  #imports(file: string, { links, resolutions }: Compilation): Plugin {
+    const linkTo = (target: string, kind: LinkKind) => this.#link(file, target, kind)
     const reexported = new Set<string>()
     return {
       name: 'holdfast-imports',
@@ -199,26 +225,31 @@ export class Compiler {
       async resolveId(specifier, importer, { kind }) {
         if (specifier.startsWith(REQUIRE)) return specifier
         if (importer?.startsWith(REQUIRE) || importer?.startsWith(IMPORT)) return false
-        if (importer !== file || specifier.endsWith(RAW_SUFFIX)) return null
-        if (isProvided(packageNameOf(specifier))) return false
+        if (importer !== file) return null
+        const isRaw = specifier.endsWith(RAW_SUFFIX)
+        if (!isRaw && isProvided(packageNameOf(specifier))) return false
         const resolved = await this.resolve(specifier, importer, { kind })
-        if (resolved === null || !isAbsolute(resolved.id) || resolved.id.endsWith('.json')) return resolved
-        return link(resolved.id, reexported.has(specifier) ? 'export-all' : kind)
+        resolutions.push({ specifier, kind, id: resolved?.id })
+        if (isRaw || resolved === null || !isAbsolute(resolved.id) || resolved.id.endsWith('.json')) return resolved
+        const link = await linkTo(resolved.id, reexported.has(specifier) ? 'export-all' : kind)
+        links.push(link)
+        return link.replacement
       },
       load: interopModule,
     }
   }
 
-  async #link(importer: string, target: string, kind: LinkKind) {
-    const isRequired = await this.#modules.getOrInsertComputed(target, isCommonJs)
+  async #link(importer: string, target: string, kind: LinkKind): Promise<Link> {
+    const isRequired = await this.#isRequired.getOrInsertComputed(target, isCommonJs)
     const runsAsItIs = isRequired || (installedPackageOf(target) !== null && /\.m?js$/.test(target))
-    const path = `./${relative(dirname(importer), runsAsItIs ? target : this.#enqueue(target))}`
-    if (kind === 'require-call') return { id: path, external: true }
+    const path = `./${relative(dirname(importer), runsAsItIs ? target : outputPathOf(target, this.#loadedByPath))}`
+    const linkAs = (replacement: Link['replacement']) => ({ target, kind, isCompiled: !runsAsItIs, replacement })
+    if (kind === 'require-call') return linkAs({ id: path, external: true })
     // Only Node.js itself can pass on names that are unknown here.
-    if (!isRequired || kind === 'export-all') return { id: toUrl(path), external: true }
-    if (kind === 'dynamic-import' || target.endsWith('.node')) return `${REQUIRE}${path}.cjs`
+    if (!isRequired || kind === 'export-all') return linkAs({ id: toUrl(path), external: true })
+    if (kind === 'dynamic-import' || target.endsWith('.node')) return linkAs(`${REQUIRE}${path}.cjs`)
     // The extension decides what a default import means, and must decide it as the importer's does.
-    return `${IMPORT}${path}${isDeclaredEsm(importer) ? '.mjs' : '.mod'}`
+    return linkAs(`${IMPORT}${path}${isDeclaredEsm(importer) ? '.mjs' : '.mod'}`)
   }
 }
 
@@ -251,15 +282,33 @@ function interopModule(id: string): { code: string; moduleType: 'js' } | null {
   return { code: lines.join('\n'), moduleType: 'js' }
 }
 
-/** Reports the files of the build, and implements Vite's `import text from './page.html?raw'`. */
-function rawText(onFile: (path: string) => void): Plugin {
+/** Reports and records the files of the build. It must come before any plugin that loads or changes one. */
+function recordFiles(compilation: Compilation, onFile: (path: string) => void): Plugin {
+  return {
+    name: 'holdfast-files',
+    load(id) {
+      if (!isAbsolute(id)) return
+      const path = id.endsWith(RAW_SUFFIX) ? id.slice(0, -RAW_SUFFIX.length) : id
+      onFile(path)
+      compilation.hashes.getOrInsert(path, null)
+      // The output's own list of modules lacks those whose constants were folded into their importer.
+      if (path !== id || id.endsWith('.json')) compilation.inlined.add(path)
+    },
+    transform(code, id) {
+      if (compilation.hashes.has(id)) compilation.recordContent(id, code)
+    },
+  }
+}
+
+/** Implements Vite's `import text from './page.html?raw'`. */
+function rawText(compilation: Compilation): Plugin {
   return {
     name: 'holdfast-raw-text',
     async load(id) {
-      const path = id.endsWith(RAW_SUFFIX) ? id.slice(0, -RAW_SUFFIX.length) : id
-      if (isAbsolute(path)) onFile(path)
-      if (path === id) return null
+      if (!id.endsWith(RAW_SUFFIX)) return null
+      const path = id.slice(0, -RAW_SUFFIX.length)
       const content = await readFile(path)
+      compilation.recordContent(path, content)
       try {
         return { code: `export default ${JSON.stringify(decodeText(content, displayPath(path)))}`, moduleType: 'js' }
       } catch (error) {

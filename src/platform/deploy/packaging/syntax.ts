@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { dirname, extname } from 'node:path'
 import type { ESTree } from 'rolldown/utils'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { FileCache } from './file-cache.js'
 import { readPackageJson, scopesOf } from './packages.js'
 
 export interface References {
@@ -20,6 +21,8 @@ export interface References {
   /** Whether it looks for the extension of TypeScript, and not for that of JavaScript. */
   readonly readsSources: boolean
 }
+
+const knownReferences = new FileCache<References>()
 
 /** Loads the compiler, which only a deploy needs. */
 export async function loadRolldown() {
@@ -47,7 +50,11 @@ export async function isCommonJs(file: string): Promise<boolean> {
   return !parseSync(file, readFileSync(file, 'utf8')).module.hasModuleSyntax
 }
 
-export async function referencesOf(file: string): Promise<References> {
+export function referencesOf(file: string): Promise<References> {
+  return knownReferences.get(file, () => readReferences(file))
+}
+
+async function readReferences(file: string): Promise<References> {
   const { parseSync, Visitor } = await loadRolldown()
   const specifiers = new Set<string>()
   const strings = new Set<string>()
