@@ -79,6 +79,10 @@ class Selector {
   /** The user's own modules. The set grows while `run` iterates over it. */
   readonly #modules = new Set<string>()
   readonly #codeFolders = new Set<string>()
+  /** The folders that directly contain a module for which `#addModule` was called. */
+  readonly #moduleFolders = new Set<string>()
+  /** The development dependencies of the project around a folder. */
+  readonly #devDependencies = new Map<string, object>()
   /** The user's own packages: the app's project, and the workspaces that it uses. */
   readonly #projects = new Set<string>()
   readonly #packages = new Set<string>()
@@ -252,6 +256,9 @@ class Selector {
     this.#options.onFile(file)
     this.#modules.add(file)
     this.#addFile(file)
+    // The rest is the same for all modules of a folder.
+    if (this.#moduleFolders.has(dirname(file))) return
+    this.#moduleFolders.add(dirname(file))
     for (const folder of ancestorsOf(dirname(file))) this.#codeFolders.add(folder)
     // The nearest package.json tells Node.js what kind of module this is.
     const [scope] = scopesOf(dirname(file))
@@ -309,7 +316,8 @@ class Selector {
       if (prefix.startsWith('.')) this.#importPrefixes.add(join(folder, prefix))
       else this.#hasOpenImport = true
     }
-    const { devDependencies = {} } = readPackageJson(projectOf(module) ?? folder)
+    const readDevDependencies = () => readPackageJson(projectOf(module) ?? folder).devDependencies ?? {}
+    const devDependencies = this.#devDependencies.getOrInsertComputed(folder, readDevDependencies)
     for (const text of strings) {
       if (text.length > PATH_LENGTH_MAX) continue
       const name = packageNameOf(text)
