@@ -508,11 +508,16 @@ export class ReplicaLifecycle {
 
   /**
    * Whether the WAL has entries of a range whose replica does not exist yet. Replaying the parent's split will create
-   * it.
+   * it, unless a snapshot has taken the parent past that entry. So the wait ends once all recovered logs are applied.
    */
   awaitsSplitReplay(range: RangeId): boolean {
-    const known = this.#deps.wal.recovered.get(range)
-    return known?.checkpoint === null && !this.#deps.replicas.has(range) && this.minReplicaId(range) === 0
+    const { wal, replicas } = this.#deps
+    const isMissing =
+      wal.recovered.get(range)?.checkpoint === null && !replicas.has(range) && this.minReplicaId(range) === 0
+    return (
+      isMissing &&
+      this.all.some((each) => !each.hasState || each.applied < (wal.recovered.get(each.range)?.lastIndex ?? 0))
+    )
   }
 
   /**
