@@ -13,7 +13,12 @@ import { printWebhooks } from '../lib/webhooks/report.js'
 import type { Phase, WebhookResults } from '../lib/webhooks/results.js'
 import { type Service, startDbos, startHoldfast } from '../lib/webhooks/service.js'
 
-const SYSTEMS = ['holdfast', 'dbos']
+/** With two standbys, PostgreSQL keeps as many copies as three nodes do. */
+const DBOS_SYSTEMS = [
+  { system: 'dbos-standbys', name: 'DBOS, two standbys', standbys: 2 },
+  { system: 'dbos-alone', name: 'DBOS, one server', standbys: 0 },
+]
+const SYSTEMS = ['holdfast', ...DBOS_SYSTEMS.map(({ system }) => system)]
 const QUIET_EVENTS_PER_SECOND = 5
 /** After its endpoint has an event, a service still has to record that. */
 const SETTLE_MS = 200
@@ -99,8 +104,6 @@ async function startContenders(
   const names = systems.split(',')
   if (!names.every((name) => SYSTEMS.includes(name)))
     throw new UsageError(`--systems: expected some of ${SYSTEMS.join(', ')}, got ${systems}`)
-  const programs = names.includes('dbos') ? findPostgres() : null
-  if (programs === undefined) throw new UsageError('install the server of PostgreSQL, or pass --systems holdfast')
   const accounts: Accounts = new Map(
     Array.from({ length: count }, (_, n) => [`customer-${n}`, randomBytes(24).toString('hex')]),
   )
@@ -108,7 +111,11 @@ async function startContenders(
 
   const services: Service[] = []
   if (names.includes('holdfast')) services.push(await startHoldfast(apiKeys, scope))
-  if (programs !== null) services.push(await startDbos({ programs, apiKeys, pollingMs: polling }, scope))
+  for (const { name, standbys } of DBOS_SYSTEMS.filter(({ system }) => names.includes(system))) {
+    const programs = findPostgres()
+    if (programs === undefined) throw new UsageError('install the server of PostgreSQL, or pass --systems holdfast')
+    services.push(await startDbos({ name, programs, standbys, apiKeys, pollingMs: polling }, scope))
+  }
   const contenders: Contender[] = []
   for (const service of services) {
     const customers = new Customers(service.url, accounts)

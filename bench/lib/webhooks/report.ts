@@ -2,8 +2,8 @@ import { formatValue } from '../headline/figures.js'
 import type { Table } from '../headline/tables.js'
 import { median, printTable } from '../report.js'
 import { formatRatio } from '../rounds.js'
-import { cpuMsEach, FIGURES } from './figures.js'
-import type { WebhookResults } from './results.js'
+import { cpuMsEach, cpuMsEachWithDeletion, FIGURES } from './figures.js'
+import type { SystemResult, WebhookResults } from './results.js'
 
 export function webhooksTable(results: WebhookResults): Table {
   return {
@@ -23,9 +23,13 @@ export function printWebhooks(results: WebhookResults): void {
     for (const [reason, count] of Object.entries(refusals))
       console.log(`it has refused ${count} requests with ${reason}`)
   }
-  const [ours, theirs] = results
-  if (ours === undefined || theirs === undefined) return
+  const [ours, ...others] = results
+  if (ours !== undefined) for (const theirs of others) printRatios(ours, theirs)
+}
+
+function printRatios(ours: SystemResult, theirs: SystemResult): void {
   const ratios = ours.warm.map((phase, round) => cpuMsEach(phase) / cpuMsEach(theirs.warm[round]!))
   const ratio = { to: theirs.name, median: median(ratios), min: Math.min(...ratios), max: Math.max(...ratios) }
   console.log(`warm, ${ours.name} takes ${formatRatio(ratio)} of the CPU time of ${theirs.name}`)
+  console.log(`with the deletion, it takes ${(cpuMsEachWithDeletion(ours) / cpuMsEachWithDeletion(theirs)).toFixed(2)}`)
 }

@@ -1,4 +1,4 @@
-/** Starts the two webhook services. Each is one process that serves HTTP and delivers, with three replicas of its data. */
+/** Starts the webhook services. Each is one process that serves HTTP and delivers, and a store of its own. */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { readdir, stat } from 'node:fs/promises'
@@ -42,18 +42,26 @@ export async function startHoldfast(apiKeys: string, scope: Scope): Promise<Serv
   return { name: 'Holdfast', ...app, storePids, storedBytes, walBytes }
 }
 
-/** `programs` comes from `findPostgres`. */
+interface DbosOptions {
+  readonly name: string
+  /** From `findPostgres`. */
+  readonly programs: string
+  readonly standbys: number
+  readonly apiKeys: string
+  readonly pollingMs: number
+}
+
 export async function startDbos(
-  { programs, apiKeys, pollingMs }: { programs: string; apiKeys: string; pollingMs: number },
+  { name, programs, standbys, apiKeys, pollingMs }: DbosOptions,
   scope: Scope,
 ): Promise<Service> {
   const packagePath = await installDbos()
-  const { url, pids, connect } = await startPostgres(programs, { standbys: 2, isolation: 'read committed' }, scope)
+  const { url, pids, connect } = await startPostgres(programs, { standbys, isolation: 'read committed' }, scope)
   const app = await startApp({ system: 'dbos', args: [packagePath, url, String(pollingMs)], apiKeys }, scope)
   const sql = connect(1)
   const storedBytes = async () => Number((await sql`select pg_database_size(current_database()) as bytes`)[0]!.bytes)
   const walBytes = async () => Number((await sql`select pg_current_wal_lsn() - '0/0'::pg_lsn as bytes`)[0]!.bytes)
-  return { name: 'DBOS', ...app, storePids: pids, storedBytes, walBytes }
+  return { name, ...app, storePids: pids, storedBytes, walBytes }
 }
 
 async function startApp({ system, args, apiKeys }: { system: string; args: string[]; apiKeys: string }, scope: Scope) {
