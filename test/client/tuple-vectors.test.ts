@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { decodeTuple, encodeTuple } from '../../src/common/base/tuple.js'
 
 it('the documented test vectors of tuple keys are correct, and in ascending order', () => {
-  const page = readFileSync(new URL('../../../docs/reference/tuples.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../proto/tuples.md', import.meta.url), 'utf8')
   const vectors = [...page.matchAll(/^\| `(\[.*\])` \| `(.*)` \|$/gm)]
   expect(vectors.length).toBeGreaterThan(30)
   const encodings = vectors.map(([, source, hex]) => {

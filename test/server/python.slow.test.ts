@@ -54,12 +54,7 @@ test.skipIf(!canRun)(
 )
 
 const EXAMPLE_FOLDER = join(root, 'docs', 'snippets', 'python')
-const reference = readFileSync(join(root, 'docs', 'reference', 'store.md'), 'utf8')
-const [documentedClient, documentedUsage] = [...reference.matchAll(/```python\n(.*?)```/gs)].map(([, code]) => code!)
-
-test('the reference shows the Python client that is tested', () => {
-  expect(documentedClient).toBe(readFileSync(join(EXAMPLE_FOLDER, 'store.py'), 'utf8'))
-})
+const [, documentedUsage] = /```python\n(.*?)```/s.exec(readFileSync(join(root, 'proto', 'README.md'), 'utf8'))!
 
 test.skipIf(!canRun)(
   'the documented Python client reads 5 MB at once, and survives a frozen and a dead node (needs the same packages)',

@@ -1,4 +1,4 @@
-// Every tool that writes plain keys, against every kind of row that has an invariant. docs/reference/store.md has the table.
+// Every tool that writes plain keys, against every kind of row that has an invariant. docs/reference/store.md has the rule.
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { keys, shardNumber } from '../../../src/app/model/entity/rows.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
