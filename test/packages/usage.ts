@@ -6,7 +6,7 @@ import { root } from '../conventions/project.js'
 import { withoutStepTimes } from '../support/step-times.js'
 import { type Project, readPage } from './projects.js'
 
-/** Follows the tutorials in a project that has both packages. */
+/** Follows the tutorial, and deploys a function, in a project that has both packages. */
 export function usageSuite(project: Project): void {
   const start = (program: string, ...args: string[]) => {
     const env = { ...project.env, HOLDFAST_ENDPOINTS: endpoint }
@@ -35,7 +35,7 @@ export function usageSuite(project: Project): void {
     await dev?.stop('SIGINT')
   })
 
-  describe('the serverless tutorial', () => {
+  describe('the function of the serverless guide', () => {
     it('invokes the isolated function', async () => {
       expect(await run('holdfast invoke primes 100 --id first --timeout 1m')).toBe('25\n')
     })
