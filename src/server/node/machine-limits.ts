@@ -1,4 +1,4 @@
-// What a node needs from its machine. The list is in docs/reference/cluster.md.
+// What a node needs from its machine. Users read it in docs/guides/operations.md.
 import { readFile, statfs } from 'node:fs/promises'
 import { memoryLimitBytes } from '../../store/storage/memory.js'
 
