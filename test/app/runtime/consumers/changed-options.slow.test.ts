@@ -1,4 +1,4 @@
-/** Each option of a consumer is changed, and compared with "Changing a consumer" in docs/reference/entities.md. */
+/** Each option of a consumer is changed, and compared with "Changing a consumer" in docs/reference/state-changes.md. */
 import { describe, expect, it } from 'vitest'
 import { type ConsumerOptions, consumer, entity } from '../../../../src/app/index.js'
 import { changesBetween, startRelease } from '../changed-options.js'

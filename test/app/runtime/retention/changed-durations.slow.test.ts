@@ -1,5 +1,5 @@
 // Changes `retention` and `expireAfter` between any two of three values, and compares when data goes with the rule in
-// "Changing an option" of docs/reference/entities.md.
+// "Changing an option" of docs/reference/state-changes.md.
 import { beforeAll, describe, expect, it } from 'vitest'
 import { type App, entity, fn } from '../../../../src/app/index.js'
 import { keys, type ShardRecord } from '../../../../src/app/model/entity/rows.js'

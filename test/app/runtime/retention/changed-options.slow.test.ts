@@ -1,5 +1,5 @@
 // Changes each option of an entity type in both directions, and compares the effect on stored entities with "Changing an
-// option" in docs/reference/entities.md. The durations are in changed-durations.slow.test.ts.
+// option" in docs/reference/state-changes.md. The durations are in changed-durations.slow.test.ts.
 import { beforeAll, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { type EntityBehavior, type EntityModel, entity, RejectedError } from '../../../../src/app/index.js'
