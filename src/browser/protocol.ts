@@ -1,5 +1,5 @@
 /**
- * The socket's protocol, which the server imports too. It is described in docs/reference/realtime.md.
+ * The socket's protocol, which the server imports too. It is described in proto/socket.md.
  *
  * Each direction is a stream of JSON messages, one per line, which is cut into text frames. A frame starts with a number
  * and a space. From the client, that is the count of frames received. From the server, it is the cluster's time if the

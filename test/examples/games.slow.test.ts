@@ -1,4 +1,4 @@
-// Runs the page of docs/guides/games.md against a real gateway.
+// Runs the page of docs/snippets/games against a real gateway.
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import config, { Matchmaker, Room } from '../../docs/snippets/games/app.js'
