@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { root } from './project.js'
 
 /** Table rows: those in the first sections begin with a number, those for problems of users don't. */
-const rows = readFileSync(join(root, 'docs/internals/faults.md'), 'utf8')
+const rows = readFileSync(join(root, 'test/known-failures.md'), 'utf8')
   .split('\n')
   .filter((line) => /^\| [^|]/.test(line) && !line.includes('| what happened |'))
   .map((line) => {
@@ -19,7 +19,7 @@ function testsIn(scenario: string): (readonly [path: string, title: string])[] {
   )
 }
 
-describe('docs/internals/faults.md', () => {
+describe('test/known-failures.md', () => {
   it('has a row for each of the 24 failures', () => {
     const numbers = rows.map(({ fault }) => Number(fault)).filter((number) => !Number.isNaN(number))
     expect(numbers).toEqual(Array.from({ length: 24 }, (_, at) => at + 1))
