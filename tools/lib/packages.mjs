@@ -42,6 +42,7 @@ export const SERVER = {
     'CHANGELOG.md',
     'SECURITY.md',
     'proto/README.md',
+    'proto/socket.md',
     'proto/tuples.md',
     'proto/holdfast',
   ],
