@@ -17,6 +17,7 @@ const FILE_KINDS: readonly { readonly kind: string; readonly pattern: RegExp }[]
   { kind: 'state MANIFEST', pattern: /^state\/MANIFEST-\d+$/ },
   { kind: 'state CURRENT', pattern: /^state\/CURRENT$/ },
   { kind: 'corruption record', pattern: /^state\/CORRUPTION\.json$/ },
+  { kind: 'purge record', pattern: /^state\/purge\.json$/ },
   { kind: 'LevelDB info log', pattern: /^(state|lock\.db)\/LOG(\.old)?$/ },
   { kind: 'LevelDB lock', pattern: /^(state|lock\.db)\/LOCK$/ },
   // Left by a process that was killed before it could rename the file.
