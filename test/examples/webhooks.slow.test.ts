@@ -51,14 +51,14 @@ describe('a delivery', () => {
   }
 
   it.each([
-    { rate: 5, events: 30, writesMax: 8.2 },
-    { rate: 200, events: 150, writesMax: 7 },
+    { rate: 5, events: 30, writesMax: 4 },
+    { rate: 200, events: 150, writesMax: 3.5 },
   ])(
-    'takes eleven commits in at most $writesMax writes, at $rate events a second',
+    'takes five commits in at most $writesMax writes, at $rate events a second',
     async ({ rate, events, writesMax }) => {
       const { commits, writes } = await costsAt(rate, events)
       console.info(`at ${rate} events a second: ${commits.toFixed(1)} commits and ${writes.toFixed(1)} writes for each`)
-      expect(commits).toBeCloseTo(11, 0)
+      expect(commits).toBe(5)
       expect(writes).toBeLessThanOrEqual(writesMax)
     },
   )

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/owner/outbox.ts
     text: |-
-      return after !== undefined && messages.has(after) &&
+      if (after !== undefined) return pending.messages.has(after)
     replacement: |-
-      return after === '' && messages.has(after) &&
+      if (after === '') return pending.messages.has(after)

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/diagnostics/next-due.ts
     text: |-
-      if (lanesIn(record).length > 0) return true
+      if (lanesIn(record).length > 0 ||
     replacement: |-
-      if (lanesIn(record).length > 0) return false
+      if (lanesIn(record).length < 0 ||

@@ -3,6 +3,7 @@ import { changedKeyProblem, collectionsOnlyIn } from '../../app/model/entity/col
 import type { EntityTypeRow } from '../../app/model/entity/rows.js'
 import { LIMITER } from '../../app/model/limit/protocol.js'
 import { SCHEDULER } from '../../app/model/schedule/scheduler.js'
+import { changedQueueProblem } from '../../app/model/workflow/definitions/queue-option.js'
 import { adviceOnNewMembers, missingMigration, newMembers, removedFields } from '../../app/runtime/host/register.js'
 import { outdatedReleaseProblem } from './library-version.js'
 import type { Manifest, ManifestType } from './manifest.js'
@@ -36,6 +37,7 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
     const highest = running !== undefined && seenVersion === activatedVersion ? running.schemaVersion : seenVersion
     return (
       layoutProblem(next, known[0] ?? next) ??
+      changedQueueProblem(next.type, known[0] ?? next, next) ??
       keyProblem(next, known, options) ??
       partitionProblem(next, manifest, registered) ??
       versionProblem(next, known, highest, options) ??

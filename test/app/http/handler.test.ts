@@ -36,13 +36,14 @@ const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('th
 const broken = graph('broken', { signals: { go: z.undefined() }, shards: 1 }, (w) => w.run(fail))
 const echo = task('echo', (_, text: string | undefined) => text ?? 'first')
 const echoing = graph('echoing', { shards: 1 }, (w) => w.run(echo, w.restartInput<string>('again')))
+const queued = graph('queued', { input: z.string(), queue: (key) => key }, (w, key) => w.run(echo, key))
 const CART = expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'], authorize: 'everybody' })
 
 let cluster: LocalCluster
 let app: RunningApp
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
-  app = await openApp(cluster, { modules: [Cart, double, review, fail, broken, echo, echoing] })
+  app = await openApp(cluster, { modules: [Cart, double, review, fail, broken, echo, echoing, queued] })
 })
 afterAll(async () => {
   await app.close()
@@ -426,6 +427,18 @@ describe('runs', () => {
     const run = `/-/runs/review/${(await app.start(review, undefined, { owner: null })).id}`
     expect((await request(`${run}/cancel`, post())).status).toBe(200)
     expect(await request(`${run}/result`)).toMatchObject({ status: 409, json: { code: 'CANCELLED' } })
+  })
+
+  it('get an id that fits the queue of their workflow, and the same for a retry', async () => {
+    const request = clientOf({ expose: [expose(queued, { authorize: 'everybody' })] })
+    const start = (headers = {}) => request('/-/runs/queued', post('ann', { from: 'ann', ...headers }))
+    const withKey = { 'idempotency-key': 'the first message' }
+    const [plain, first, retry] = [await start(), await start(withKey), await start(withKey)]
+    expect(retry.json).toEqual(first.json)
+    for (const { json } of [plain, first])
+      expect(await request(`/-/runs/queued/${json.id}/result?wait=1m`, { headers: { from: 'ann' } })).toMatchObject({
+        json: 'ann',
+      })
   })
 
   it('start once per idempotency key and caller', async () => {

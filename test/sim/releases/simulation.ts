@@ -35,7 +35,7 @@ import { ON_PURPOSE } from '../entities/model.js'
 import { type EntityPlan, LARGE_CACHES } from '../entities/plan.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
-import { OrderedWorkload } from '../workflows/ordered.js'
+import { kindOfQueue, OrderedWorkload } from '../workflows/ordered.js'
 import { settles } from '../workflows/simulation.js'
 import { Code, TARGETS, type Target } from './code.js'
 import { Oracle } from './oracle.js'
@@ -133,7 +133,9 @@ class Simulation {
     this.#rounds = new RoundAudit(world)
     this.#scheduledTarget = this.#random.pick(TARGETS)
     const hasOrdered = seed % SEEDS_PER_ORDERED === 0
-    this.#ordered = hasOrdered ? new OrderedWorkload(world, { bursts: 3, runsPerBurst: 3 }) : null
+    this.#ordered = hasOrdered
+      ? new OrderedWorkload(world, { kind: kindOfQueue(seed), bursts: 3, runsPerBurst: 3 })
+      : null
     this.#code = new Code(
       { oracle: this.#oracle, rounds: this.#rounds },
       {

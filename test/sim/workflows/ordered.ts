@@ -8,6 +8,7 @@ import {
   type Priority,
   workflow,
 } from '../../../src/app/index.js'
+import { idInQueue } from '../../../src/app/model/workflow/api/queue-ids.js'
 import { readLimits } from '../../../src/app/runtime/storage/inspect/limits.js'
 import type { Holdfast } from '../../../src/client/types.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
@@ -29,13 +30,22 @@ interface Parcel {
   readonly priority: Priority
 }
 
+/** Whether the workflow has an ordered limit, or the option `queue`. */
+type Kind = 'limit' | 'queue'
+
+/** The simulations choose their workloads by remainders of 5, 6 and 12, so this uses none of those. */
+export function kindOfQueue(seed: number): Kind {
+  return seed % 7 < 4 ? 'queue' : 'limit'
+}
+
 interface Size {
+  readonly kind: Kind
   readonly bursts: number
   readonly runsPerBurst: number
 }
 
 /**
- * A workload of bursts of runs under an ordered limit, which retry, fail, continue as new, and are cancelled or
+ * A workload of bursts of runs in ordered queues, which retry, fail, continue as new, and are cancelled or
  * terminated at random. For each key, the runs must begin in the order of their starts, and none may be lost.
  */
 export class OrderedWorkload {
@@ -90,7 +100,7 @@ export class OrderedWorkload {
     if (work.length > 0) return work
     for await (const { id, status } of app.listRuns({ workflow: 'shipment' }))
       if (status === 'running' || status === 'stuck') work.push(`shipment/${id} is ${status}`)
-    for await (const status of readLimits(this.#db, APP, 'line'))
+    for await (const status of readLimits(this.#db, APP, this.#size.kind === 'queue' ? 'queue:shipment' : 'line'))
       work.push(`a queue is left: ${JSON.stringify(status)}`)
     return work
   }
@@ -107,7 +117,9 @@ export class OrderedWorkload {
 
   #workflow(version: number) {
     const line = limit('line', { concurrency: 1, perKey: true, ordered: true })
-    const options = { version, shards: 2, onFailure: 'fail', limit: ({ key }: Parcel) => line.key(key) } as const
+    const order =
+      this.#size.kind === 'queue' ? { queue: ({ key }: Parcel) => key } : { limit: ({ key }: Parcel) => line.key(key) }
+    const options = { version, shards: 2, onFailure: 'fail', ...order } as const
     return workflow('shipment', options, async (ctx, parcel: Parcel): Promise<void> => {
       if (parcel.does === 'continues') return ctx.continueAsNew({ ...parcel, does: 'nothing' })
       await ctx.step('ship', { maxAttempts: 100, backoff: { initial: 20, max: 100 } }, ({ attempt }) => {
@@ -161,6 +173,7 @@ export class OrderedWorkload {
   }
 }
 
+/** An ordered limit takes any id, so both kinds get the same. */
 function idOf({ key, n }: Parcel): string {
-  return `${key.split(' ')[1]}-${n}`
+  return idInQueue(key, `${key.split(' ')[1]}-${n}`)
 }

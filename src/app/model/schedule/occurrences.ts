@@ -7,6 +7,7 @@
  * 'queue' one, or 'allow' it to start.
  */
 import { HandlerContext } from '../entity/context.js'
+import { idInQueue } from '../workflow/api/queue-ids.js'
 import { CHILD_ID_PREFIX } from '../workflow/graphs/graph.js'
 import { childCommands } from '../workflow/state/child-protocol.js'
 import { nextTimeOf } from './cron.js'
@@ -92,12 +93,14 @@ export function startRun(
     priority,
     labels,
     version,
+    queue,
     input = occurrence,
   } = requireSchedule(ctx.state, occurrence.schedule)
   // The id contains the time, so each occurrence has its own. Its prefix is reserved, so no caller can take the id
   // first.
   const time = new Date(occurrence.scheduledAt).toISOString().replace('.000', '')
-  const run = { workflow, id: `${CHILD_ID_PREFIX}${name}-${time}${isTriggered ? `-manual-${started + 1}` : ''}` }
+  const id = `${CHILD_ID_PREFIX}${name}-${time}${isTriggered ? `-manual-${started + 1}` : ''}`
+  const run = { workflow, id: queue === undefined ? id : idInQueue(queue, id) }
   const options = {
     ...(priority && { priority }),
     ...(labels && { labels }),

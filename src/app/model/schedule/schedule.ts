@@ -67,13 +67,14 @@ export function schedule(
     throw invalidArgument('catchUp', catchUp, "'latest', 'all' or 'none'")
   if ((workflow as EntityDefinition | null)?.category !== 'workflow')
     throw invalidArgument(`the workflow of ${name}`, workflow, 'the result of workflow(), graph() or fn()')
-  const { type, runSchemas, workflowVersion } = workflowOf(workflow)
+  const { type, runSchemas, workflowVersion, queueKeyOf } = workflowOf(workflow)
   if (input !== undefined) {
     if (encodeChecked('the input', input, appLimits).length > INPUT_BYTES_MAX)
       throw invalidArgument('input', input, `at most ${INPUT_BYTES_MAX} bytes; pass the key of a larger value`)
     expectNoReference('the input', input)
     validate('the input', runSchemas.input, input)
   }
+  const queue = queueKeyOf && queueOfSchedule(name, queueKeyOf, input)
   const definition = {
     name,
     workflow: type,
@@ -84,10 +85,21 @@ export function schedule(
     ...(priority && { priority }),
     ...(labels && { labels: { ...labels } }),
     ...(input !== undefined && { input: cloneValue(input), version: workflowVersion }),
+    ...(queue && { queue }),
   }
   // The brand marks the object as a schedule, for `schedulesIn`. It is not enumerable, so that a copy is plain data and
   // can be stored.
   return Object.defineProperty(definition, SCHEDULE_BRAND, { value: COPY_VERSION })
+}
+
+/** The scheduler has none of the user's code, and so must be told the queue for which it makes its ids. */
+function queueOfSchedule(name: string, queueKeyOf: (input: unknown) => string, input: unknown): string {
+  const [key, laterKey] = [0, Date.UTC(2001, 1, 3, 4, 5)].map((scheduledAt) =>
+    queueKeyOf(input === undefined ? ({ schedule: name, scheduledAt } satisfies Occurrence) : input),
+  )
+  if (key === laterKey) return key!
+  const problem = `the runs of the schedule ${name} would be in several queues`
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; let the workflow's option queue ignore scheduledAt`)
 }
 
 /**

@@ -60,6 +60,12 @@ export interface Schedule
    * @diagnostic
    */
   readonly version?: number
+  /**
+   * The key of the queue that its runs join, if the workflow has the option `queue`.
+   *
+   * @diagnostic
+   */
+  readonly queue?: string
 }
 
 /** A run that a schedule has started. */

@@ -3,17 +3,29 @@
  * for their retries, nothing fails and no task is queued, so no other check notices that the queue does not move.
  */
 import type { Holdfast } from '../../../client/types.js'
-import { type EntityKey, keys, parseIdIndexKey, type RowKey, type ShardKey } from '../../model/entity/rows.js'
-import { LIMITER } from '../../model/limit/protocol.js'
+import { appLimits } from '../../model/entity/limits.js'
+import {
+  type EntityKey,
+  keys,
+  parseIdIndexKey,
+  type RowKey,
+  type ShardKey,
+  type ShardRecord,
+} from '../../model/entity/rows.js'
+import { QUEUE_COUNTERS } from '../../model/entity/shard/queue-index.js'
+import { LIMITER, limiterIdOf, queueSpecOf } from '../../model/limit/protocol.js'
 import { estimateLength } from '../../model/limit/queue.js'
 import type { LimiterState } from '../../model/limit/state.js'
-import { type LimitHolder, readHoldersOf } from '../storage/inspect/limit-holders.js'
+import { holdersOf, type LimitHolder, readHoldersOf } from '../storage/inspect/limit-holders.js'
 import { readLimiter } from '../storage/inspect/limits.js'
 import { type RegisteredType, shardsOf } from '../storage/inspect/lists.js'
+import { readQueues } from '../storage/inspect/queues.js'
 import type { Problem } from './problems.js'
 
 /** Only this many queues of a shard are examined, because each costs the reads of its limiter and of a few runs. */
 const QUEUES_PER_SHARD_MAX = 8
+/** The search among a workflow's own queues ends here, because it has to read the short ones too. */
+const QUEUES_SEEN_MAX = 10_000
 /** Limiter ids are strings, and in a tuple key every number sorts after every string. */
 const AFTER_ALL_LIMITER_IDS = 0
 /** A `QueuePosition` begins with a priority, which is a smaller number than this. */
@@ -33,10 +45,12 @@ export async function readBlockedQueues(
   workflows: readonly RegisteredType[],
 ): Promise<Problem[]> {
   const ofShards = await Promise.all(shardsOf({ app, ...LIMITER }).map((shard) => readLongQueues(db, shard)))
-  const isPartial = ofShards.some(({ length }) => length > QUEUES_PER_SHARD_MAX)
   const limiters = ofShards.flatMap((ofShard) => ofShard.slice(0, QUEUES_PER_SHARD_MAX))
   const found = await Promise.all(limiters.map((limiter) => readIfBlocked(db, limiter, workflows)))
-  const blocked = found.filter((queue) => queue !== undefined).sort((a, b) => b.waiting - a.waiting)
+  const own = await Promise.all(workflows.filter(({ hasQueue }) => hasQueue).map((each) => readOwnQueues(db, each)))
+  const isPartial = ofShards.some(({ length }) => length > QUEUES_PER_SHARD_MAX) || own.some((each) => each.isPartial)
+  const blocked = [...found.filter((queue) => queue !== undefined), ...own.flatMap((each) => each.blocked)]
+  blocked.sort((a, b) => b.waiting - a.waiting)
   return workflows.flatMap(({ type }): Problem[] => {
     const queues = blocked.filter(({ holder }) => holder.workflow === type)
     const [longest] = queues
@@ -45,6 +59,27 @@ export async function readBlockedQueues(
     const cause = describeQueue(longest, queues.length - 1)
     return [{ kind: 'blockedQueue', app, type, category: 'workflow', count, isPartial, id: longest.holder.id, cause }]
   })
+}
+
+/** Examines the queues of a workflow with the option `queue` that are as long as a limiter's with rows. */
+async function readOwnQueues(
+  db: Holdfast,
+  workflow: RegisteredType,
+): Promise<{ blocked: BlockedQueue[]; isPartial: boolean }> {
+  const { app, type, shards } = workflow
+  const isLong = (waiting = 0) => waiting > appLimits.inlineWaitersMax
+  const mayHaveLongQueue = ({ counts }: ShardRecord) => isLong(counts?.[QUEUE_COUNTERS.waiters])
+  const blocked: BlockedQueue[] = []
+  let [seen, examined] = [0, 0]
+  for await (const { key, holder: head, waiting } of readQueues(db, workflow, mayHaveLongQueue)) {
+    seen++
+    if (seen > QUEUES_SEEN_MAX || examined >= QUEUES_PER_SHARD_MAX * shards) return { blocked, isPartial: true }
+    if (head === undefined || !isLong(waiting)) continue
+    examined++
+    const [holder] = await readHoldersOf({ db, app }, [{ workflow: type, id: head.id }], [workflow])
+    if (holder?.failure !== undefined) blocked.push({ limit: limiterIdOf(queueSpecOf(type, key), ''), waiting, holder })
+  }
+  return { blocked, isPartial: false }
 }
 
 function describeQueue({ limit, waiting, holder }: BlockedQueue, others: number): string {
@@ -86,7 +121,7 @@ async function readIfBlocked(
   workflows: readonly RegisteredType[],
 ): Promise<BlockedQueue | undefined> {
   const state = (await readLimiter(db, key)).state as LimiterState
-  const holders = await readHoldersOf({ db, app: key.shard.app }, state, workflows)
+  const holders = await readHoldersOf({ db, app: key.shard.app }, holdersOf(state), workflows)
   const [holder] = holders
   if (holder === undefined || holders.some(({ failure }) => failure === undefined)) return undefined
   return { limit: key.id, waiting: estimateLength(state.queue), holder }

@@ -164,7 +164,7 @@ export class DueReader {
 
   async #hasTasks(shard: ShardKey, record: ShardRecord): Promise<boolean> {
     const { counts, bufferedEntries = [] } = record
-    if (lanesIn(record).length > 0) return true
+    if (lanesIn(record).length > 0 || record.owesTurns) return true
     if (bufferedEntries.some(([index]) => index === 'busy')) return true
     return counts !== undefined && (await this.#first(keys.index(shard, 'busy'), parseBusyKey)) !== null
   }

@@ -1,5 +1,6 @@
 import { keys, parseIdIndexKey, type ShardIndex, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
-import { LIMITER, parseLimiterId } from '../../model/limit/protocol.js'
+import { QUEUE_COUNTERS } from '../../model/entity/shard/queue-index.js'
+import { LIMITER, parseLimiterId, queueNameOf } from '../../model/limit/protocol.js'
 import { estimateLength } from '../../model/limit/queue.js'
 import type { LimiterState } from '../../model/limit/state.js'
 import type { GaugeSource, MemoryGauge, Sample, StoredGauge } from '../base/metrics.js'
@@ -104,6 +105,7 @@ export class HostGauges implements GaugeSource {
       ['runs_unchecked', code.unchecked, type],
       ['runs_on_old_version', code.onOldVersion, type],
       ['runs_on_old_patch', code.onOldPatch, type],
+      ...(definitions.get(type)?.hasQueue ? queueSamples(type, record) : []),
     ]
   }
 
@@ -128,4 +130,12 @@ export class HostGauges implements GaugeSource {
   async #count(shard: ShardKey, index: ShardIndex): Promise<number> {
     return (await readIndexKeys(this.#owner.ports.db, shard, index)).length
   }
+}
+
+function queueSamples(workflow: string, { counts = {} }: Pick<ShardRecord, 'counts'> = {}): Sample<StoredGauge>[] {
+  const name = queueNameOf(workflow)
+  return [
+    ['limit_holders', counts[QUEUE_COUNTERS.holders] ?? 0, name],
+    ['limit_waiters', counts[QUEUE_COUNTERS.waiters] ?? 0, name],
+  ]
 }

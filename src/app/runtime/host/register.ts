@@ -32,6 +32,7 @@ import {
 } from '../../model/entity/state/fields.js'
 import { cloneValue, expectSynchronous } from '../../model/entity/values/values.js'
 import { hostedScheduler, scheduler } from '../../model/schedule/scheduler.js'
+import { changedQueueProblem } from '../../model/workflow/definitions/queue-option.js'
 import type { AppPorts } from '../base/ports.js'
 import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
@@ -80,8 +81,8 @@ export async function registerEntityType(
     const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   }
-  const changedKey = changedKeyProblem(type, stored, current)
-  if (changedKey !== null) throw new HoldfastError('FAILED_PRECONDITION', changedKey)
+  const changedLayout = changedQueueProblem(type, stored, current) ?? changedKeyProblem(type, stored, current)
+  if (changedLayout !== null) throw new HoldfastError('FAILED_PRECONDITION', changedLayout)
   const isSameVersion = stored.schemaVersion === schemaVersion
   const added = newMembers(current, stored)
   // A new event or timer leaves the stored states valid, and matters only while older hosts are running.
@@ -253,6 +254,7 @@ export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
     category,
     ...source,
     shards,
+    ...(definition.hasQueue && { hasQueue: true }),
     schemaVersion,
     ...(category === 'entity' ? membersOf(definition) : { members: [] }),
     ...(migrations.length > 0 && { migrations }),

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { createHandler } from '../../../../src/app/http/handler.js'
 import { gatewayLimits } from '../../../../src/app/http/limits.js'
 import { HttpService } from '../../../../src/app/http/service.js'
-import { entity, expose, graph, type Limits, limit, task, workflow } from '../../../../src/app/index.js'
+import { entity, expose, graph, type Limits, limit, queuedId, task, workflow } from '../../../../src/app/index.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import type { Holdfast } from '../../../../src/client/types.js'
 import { silentLogger } from '../../../../src/common/base/ports.js'
@@ -49,7 +49,8 @@ export const OPERATIONS = {
   'A graph of three tasks': { nodes: 1, count: 256, setUp: graphs },
   'A function of one step under one limit': { nodes: 1, count: 256, setUp: limitedSteps(1) },
   'A function of one step under two limits': { nodes: 1, count: 256, setUp: limitedSteps(2) },
-  'An ordered delivery': { nodes: 1, count: 256, setUp: orderedDeliveries },
+  'A delivery in a queue': { nodes: 1, count: 256, setUp: orderedDeliveries('queue') },
+  'A delivery under an ordered limit': { nodes: 1, count: 256, setUp: orderedDeliveries('limit') },
   'Deleting a function of three steps': { nodes: 1, count: 256, setUp: deletions },
 } satisfies Record<string, Operation>
 
@@ -174,12 +175,18 @@ function limitedSteps(limitCount: number): Operation['setUp'] {
   }
 }
 
-/** A command starts a run of one step under an ordered limit, as in the recipe for a queue for each user. */
-async function orderedDeliveries(world: World, count: number): Promise<Workload> {
+/** A command starts a run of one step in an ordered queue, as in the recipe for a queue for each user. */
+function orderedDeliveries(kind: 'queue' | 'limit'): Operation['setUp'] {
+  return (world, count) => setUpDeliveries(world, count, kind)
+}
+
+async function setUpDeliveries(world: World, count: number, kind: 'queue' | 'limit'): Promise<Workload> {
   const delivered = Array.from({ length: CALLERS }, (): number[] => [])
   const perUser = limit('per-user', { concurrency: 1, perKey: true, ordered: true })
   type Message = { readonly user: number; readonly position: number }
-  const deliver = workflow('deliver', { limit: ({ user }: Message) => perUser.key(`u${user}`) }, (ctx, message) =>
+  const keyOf = ({ user }: Message) => `u${user}`
+  const options = kind === 'queue' ? { queue: keyOf } : { limit: (message: Message) => perUser.key(keyOf(message)) }
+  const deliver = workflow('deliver', options, (ctx, message: Message) =>
     ctx.step('deliver', () => delivered[message.user]!.push(message.position)),
   )
   const Mailbox = entity(
@@ -190,7 +197,9 @@ async function orderedDeliveries(world: World, count: number): Promise<Workload>
         add(ctx, user: number) {
           const position = ctx.state.count
           ctx.emit('added')
-          ctx.send(deliver, ctx.scopedId(`message-${position}`)).start({ user, position })
+          const name = ctx.scopedId(`message-${position}`)
+          const message = { user, position }
+          ctx.send(deliver, kind === 'queue' ? queuedId(deliver, message, name) : name).start(message)
         },
       },
     },

@@ -16,7 +16,7 @@ import { rowsOldestFirst } from '../../../../src/app/runtime/base/log.js'
 import { genericLimiter } from '../../../../src/app/runtime/storage/inspect/limits.js'
 import { errorOf, type Fixture, scenario, setAppFormat, suspend, take } from '../entities/fixtures.js'
 import { one } from './fixtures.js'
-import { inOrder, range } from './ordered-fixtures.js'
+import { inOrder, KINDS, type Kind, orderOption, range, runIdOf } from './ordered-fixtures.js'
 
 const MESSAGES = range(0, 10)
 const KEYS = ['a', 'b']
@@ -33,10 +33,14 @@ class Deliveries {
   readonly delivered: Message[] = []
   readonly deliver
   readonly Sender
+  readonly idOf: (message: Message) => string
   fixture!: Fixture
 
-  constructor(options: WorkflowOptions<Message> = {}) {
-    const defaults = { shards: 4, onFailure: 'fail', limit: ({ key }: Message) => inOrder.key(key) } as const
+  constructor(options: WorkflowOptions<Message> = {}, kind: Kind = KINDS[0]) {
+    // The ids do not sort like the messages.
+    const idOf = ({ key, n }: Message) => runIdOf(kind, key, `${key}${(n * 7) % 10}`)
+    this.idOf = idOf
+    const defaults = { shards: 4, onFailure: 'fail', ...orderOption(kind) } as const
     const deliver = workflow<Message>('deliver', { ...defaults, ...options }, async (ctx, message) => {
       const isHanging = await ctx.step('send', () => {
         if (this.service === 'down') throw new NonRetryableError('the service is down')
@@ -74,7 +78,7 @@ class Deliveries {
 
   async startByCaller(): Promise<void> {
     for (const n of MESSAGES)
-      for (const key of KEYS) await this.fixture.app.start(this.deliver, { key, n }, { id: idOf({ key, n }) })
+      for (const key of KEYS) await this.fixture.app.start(this.deliver, { key, n }, { id: this.idOf({ key, n }) })
     await this.settle()
   }
 
@@ -94,11 +98,6 @@ class Deliveries {
     await this.settle()
     expect({ a: this.orderOf('a'), b: this.orderOf('b') }).toEqual({ a: numbers, b: numbers })
   }
-}
-
-/** The ids do not sort like the messages. */
-function idOf({ key, n }: Message): string {
-  return `${key}${(n * 7) % 10}`
 }
 
 const force = { force: true }
@@ -142,60 +141,98 @@ const REPAIRS: Record<string, Repair> = {
   },
 }
 
-describe.each(Object.entries(REPAIRS))('%s', (_, { status, prepare, apply }) => {
-  function withEndedRuns(body: (t: Deliveries, fixture: Fixture) => Promise<void>): Promise<void> {
-    const t = new Deliveries()
-    return t.run(async (fixture) => {
-      await prepare(t)
-      t.service = 'up'
-      await body(t, fixture)
-    })
-  }
+describe.each(KINDS)('with %s', (kind) => {
+  describe.each(Object.entries(REPAIRS))('%s', (_, { status, prepare, apply }) => {
+    function withEndedRuns(body: (t: Deliveries, fixture: Fixture) => Promise<void>): Promise<void> {
+      const t = new Deliveries({}, kind)
+      return t.run(async (fixture) => {
+        await prepare(t)
+        t.service = 'up'
+        await body(t, fixture)
+      })
+    }
 
-  it('keeps the order', () =>
-    withEndedRuns(async (t) => {
-      expect(await apply(t.list({ status }))).toBe(20)
-      await t.expectOrder()
-    }))
+    it('keeps the order', () =>
+      withEndedRuns(async (t) => {
+        expect(await apply(t.list({ status }))).toBe(20)
+        await t.expectOrder()
+      }))
 
-  it('keeps the order in several calls with a limit', () =>
-    withEndedRuns(async (t) => {
-      const counts: number[] = []
-      for (const _ of range(0, 3)) counts.push(await apply(t.list({ status, limit: 7 })))
-      expect(counts).toEqual([7, 7, 6])
-      await t.expectOrder()
-    }))
+    it('keeps the order in several calls with a limit', () =>
+      withEndedRuns(async (t) => {
+        const counts: number[] = []
+        for (const _ of range(0, 3)) counts.push(await apply(t.list({ status, limit: 7 })))
+        expect(counts).toEqual([7, 7, 6])
+        await t.expectOrder()
+      }))
 
-  it('keeps the order if it is interrupted and repeated', () =>
-    withEndedRuns(async (t, { cluster }) => {
-      const operator = await cluster.host({ name: 'test', modules: [] })
-      void errorOf(apply(t.list({ status }, operator)))
-      while (t.delivered.length < 4) await cluster.clock.sleep(1)
-      operator.crash()
-      expect(await apply(t.list({ status }))).toBeGreaterThan(0)
-      await t.expectOrder()
-    }))
-})
-
-it('a restart of completed runs from a step keeps the order', () => {
-  const t = new Deliveries()
-  t.service = 'up'
-  return t.run(async () => {
-    await t.startByEntity()
-    expect(await t.list({ status: 'completed' }).restart('send')).toBe(20)
-    await t.expectOrder([...MESSAGES, ...MESSAGES])
+    it('keeps the order if it is interrupted and repeated', () =>
+      withEndedRuns(async (t, { cluster }) => {
+        const operator = await cluster.host({ name: 'test', modules: [] })
+        void errorOf(apply(t.list({ status }, operator)))
+        while (t.delivered.length < 4) await cluster.clock.sleep(1)
+        operator.crash()
+        expect(await apply(t.list({ status }))).toBeGreaterThan(0)
+        await t.expectOrder()
+      }))
   })
-})
 
-it('runs that were retried too early, and have failed again, still go first', () => {
-  const t = new Deliveries()
-  return t.run(async () => {
-    await t.startByEntity()
-    expect(await t.list({ status: 'failed', limit: 8 }).retry()).toBe(8)
-    await t.settle()
+  it('a restart of completed runs from a step keeps the order', () => {
+    const t = new Deliveries({}, kind)
     t.service = 'up'
-    expect(await t.list({ status: 'failed' }).retry()).toBe(20)
-    await t.expectOrder()
+    return t.run(async () => {
+      await t.startByEntity()
+      expect(await t.list({ status: 'completed' }).restart('send')).toBe(20)
+      await t.expectOrder([...MESSAGES, ...MESSAGES])
+    })
+  })
+
+  it('runs that were retried too early, and have failed again, still go first', () => {
+    const t = new Deliveries({}, kind)
+    return t.run(async () => {
+      await t.startByEntity()
+      expect(await t.list({ status: 'failed', limit: 8 }).retry()).toBe(8)
+      await t.settle()
+      t.service = 'up'
+      expect(await t.list({ status: 'failed' }).retry()).toBe(20)
+      await t.expectOrder()
+    })
+  })
+
+  describe.each<[string, Repair['apply'], number[]]>([
+    ['retry', (runs) => runs.retry(), MESSAGES],
+    ['restart', (runs) => runs.restart('send'), MESSAGES],
+    ['complete', (runs) => runs.complete('send', false), MESSAGES.slice(1)],
+  ])('a bulk %s of stuck runs', (_, apply, expected) => {
+    function withStuckRuns(body: (t: Deliveries) => Promise<void>): Promise<void> {
+      const t = new Deliveries({ onFailure: 'wait' }, kind)
+      return t.run(async () => {
+        await t.startByEntity()
+        t.service = 'up'
+        await body(t)
+      })
+    }
+
+    it('keeps their places in several calls with a limit', () =>
+      withStuckRuns(async (t) => {
+        expect(await apply(t.list({ status: 'stuck', limit: 1 }))).toBe(1)
+        await t.settle()
+        expect(await apply(t.list({ status: 'stuck' }))).toBe(1)
+        await t.expectOrder(expected)
+      }))
+
+    it('keeps their places if it is interrupted and repeated', () =>
+      withStuckRuns(async (t) => {
+        // With further queues, both hosts have stuck runs.
+        t.service = 'down'
+        for (const key of ['c', 'd', 'e', 'f'])
+          await t.fixture.app.start(t.deliver, { key, n: 0 }, { id: runIdOf(kind, key, key) })
+        await t.settle()
+        t.service = 'up'
+        await interrupt(t, 'stuck', apply)
+        expect(await apply(t.list({ status: 'stuck' }))).toBeGreaterThan(0)
+        await t.expectOrder(expected)
+      }))
   })
 })
 
@@ -278,41 +315,6 @@ async function interrupt(t: Deliveries, status: Repair['status'], apply: Repair[
   await cluster.clock.sleep('1m')
 }
 
-describe.each<[string, Repair['apply'], number[]]>([
-  ['retry', (runs) => runs.retry(), MESSAGES],
-  ['restart', (runs) => runs.restart('send'), MESSAGES],
-  ['complete', (runs) => runs.complete('send', false), MESSAGES.slice(1)],
-])('a bulk %s of stuck runs', (_, apply, expected) => {
-  function withStuckRuns(body: (t: Deliveries) => Promise<void>): Promise<void> {
-    const t = new Deliveries({ onFailure: 'wait' })
-    return t.run(async () => {
-      await t.startByEntity()
-      t.service = 'up'
-      await body(t)
-    })
-  }
-
-  it('keeps their places in several calls with a limit', () =>
-    withStuckRuns(async (t) => {
-      expect(await apply(t.list({ status: 'stuck', limit: 1 }))).toBe(1)
-      await t.settle()
-      expect(await apply(t.list({ status: 'stuck' }))).toBe(1)
-      await t.expectOrder(expected)
-    }))
-
-  it('keeps their places if it is interrupted and repeated', () =>
-    withStuckRuns(async (t) => {
-      // With further queues, both hosts have stuck runs.
-      t.service = 'down'
-      for (const key of ['c', 'd', 'e', 'f']) await t.fixture.app.start(t.deliver, { key, n: 0 }, { id: key })
-      await t.settle()
-      t.service = 'up'
-      await interrupt(t, 'stuck', apply)
-      expect(await apply(t.list({ status: 'stuck' }))).toBeGreaterThan(0)
-      await t.expectOrder(expected)
-    }))
-})
-
 it('a bulk override keeps the places of stuck graphs', () => {
   const delivered: number[] = []
   const address = task('address', () => 'wrong')
@@ -344,7 +346,7 @@ it('the runs that an interrupted bulk delete leaves are retried in order', () =>
     t.service = 'up'
     await t.list({ status: 'failed' }).retry()
     await t.settle()
-    for (const key of KEYS) expect(t.orderOf(key)).toEqual(MESSAGES.filter((n) => left.includes(idOf({ key, n }))))
+    for (const key of KEYS) expect(t.orderOf(key)).toEqual(MESSAGES.filter((n) => left.includes(t.idOf({ key, n }))))
   })
 })
 
@@ -367,6 +369,6 @@ it('without an ordered limit, a retry with a limit takes the runs that the list 
     const listed = await Array.fromAsync(t.list({ status: 'failed', limit: 5 }))
     await t.list({ status: 'failed', limit: 5 }).retry()
     await t.settle()
-    expect(t.delivered.map(idOf).sort()).toEqual(listed.map(({ id }) => id).sort())
+    expect(t.delivered.map(t.idOf).sort()).toEqual(listed.map(({ id }) => id).sort())
   })
 })

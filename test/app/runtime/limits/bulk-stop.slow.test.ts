@@ -49,6 +49,7 @@ function behindSleepers(work: Work): Job {
 const WAITS = {
   "a run's limit": (work) => withStep(work, { limit: three }),
   'an ordered limit': (work) => withStep(work, { limit: inOrder }),
+  "the workflow's queue": (work) => withStep(work, { shards: 1, queue: () => 'all' }),
   "a task's limit": (work) => fn('job', { shards, limit: three }, work),
   "an inline step's limit": (work) => withStep(work, {}, { limit: three }),
   "a step's limit, under a run's limit": (work) => withStep(work, { limit: six }, { limit: three }),

@@ -11,6 +11,7 @@ import {
   type WorkflowOptions,
   workflow,
 } from '../../../../src/app/index.js'
+import { idInQueue } from '../../../../src/app/model/workflow/api/queue-ids.js'
 import {
   type SimulatedAppOptions,
   type SimulatedCluster,
@@ -20,6 +21,21 @@ import {
 import { limitsOf } from './fixtures.js'
 
 export const inOrder = limit('in-order', { concurrency: 1, perKey: true, ordered: true })
+
+/** The two ways of keeping runs in order. */
+export const KINDS = ['an ordered limit', 'the option queue'] as const
+export type Kind = (typeof KINDS)[number]
+
+/** Returns the workflow option that keeps the runs of each key in order. */
+export function orderOption(kind: Kind) {
+  return kind === 'the option queue'
+    ? { queue: ({ key }: { key: string }) => key }
+    : { limit: ({ key }: { key: string }) => inOrder.key(key) }
+}
+
+export function runIdOf(kind: Kind, key: string, name: string): string {
+  return kind === 'the option queue' ? idInQueue(key, name) : name
+}
 
 export const Item = z.object({
   n: z.number().min(0),
@@ -38,7 +54,7 @@ export interface Start extends Partial<Item> {
 
 export const range = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at)
 
-/** An entity that starts runs under an ordered limit, on a simulated cluster with two hosts. */
+/** An entity that starts runs in an ordered queue, on a simulated cluster with two hosts. */
 export class OrderedApp {
   /** The items whose step has succeeded or failed for good. */
   readonly done: Item[] = []
@@ -47,9 +63,11 @@ export class OrderedApp {
   readonly cluster: SimulatedCluster
   readonly deliver
   readonly Sender
+  readonly kind: Kind
   app!: App
 
-  constructor(options: Partial<WorkflowOptions<Item>> = {}, seed = 1) {
+  constructor(options: Partial<WorkflowOptions<Item>> = {}, { seed = 1, kind = KINDS[0] as Kind } = {}) {
+    this.kind = kind
     const ignore = () => {}
     const warn = (...parts: unknown[]) => void this.warnings.push(JSON.stringify(parts))
     this.cluster = simulate({ seed, nodes: 1, logger: { debug: ignore, info: ignore, warn, error: warn } })
@@ -63,7 +81,7 @@ export class OrderedApp {
           add(ctx, starts: readonly Start[]): void {
             ctx.emit('added')
             for (const { id, options, key = 'k', ...item } of starts)
-              ctx.send(deliver, id ?? `${key}${item.n}`).start({ ...item, key }, options)
+              ctx.send(deliver, runIdOf(kind, key, id ?? `${key}${item.n}`)).start({ ...item, key }, options)
           },
         },
       },
@@ -72,7 +90,7 @@ export class OrderedApp {
 
   /** Defines a workflow that records its item in `done`. */
   workflow(name: string, options: Partial<WorkflowOptions<Item>> = {}) {
-    const defaults = { limit: ({ key }: Item) => inOrder.key(key), onFailure: 'fail', shards: 4 } as const
+    const defaults = { ...orderOption(this.kind), onFailure: 'fail', shards: 4 } as const
     const settings: WorkflowOptions<Item> = { ...defaults, ...options, input: Item }
     return workflow<Item>(name, settings, (ctx, item) => this.#work(ctx, item))
   }
@@ -120,8 +138,12 @@ export class OrderedApp {
     await Promise.all(numbers.map((n) => this.add({ n, ...special[n] })))
   }
 
+  idOf(n: number, key = 'k'): string {
+    return runIdOf(this.kind, key, `${key}${n}`)
+  }
+
   runOf(n: number, key = 'k'): Run {
-    return this.app.getRun('deliver', `${key}${n}`)
+    return this.app.getRun('deliver', this.idOf(n, key))
   }
 
   /** A step that a crash has interrupted runs again, so this leaves out immediate repetitions. */

@@ -17,9 +17,9 @@ export class ReceiverFullError extends Error {
   override readonly name = 'ReceiverFullError'
   readonly receiver: Receiver
 
-  constructor({ type, to }: Receiver) {
+  constructor({ type, to, queue }: Receiver) {
     super(`${receiverName({ type, to })} is full`)
-    this.receiver = { type, to }
+    this.receiver = { type, to, ...(queue && { queue }) }
   }
 }
 

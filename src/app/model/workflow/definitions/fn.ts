@@ -1,6 +1,7 @@
 /** Defines `fn`, a function that callers invoke remotely. It is a graph with a single task. */
 
 import { expectArgument, expectOptionNames } from '../../../../common/base/arguments.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
 import type { Handler } from '../../entity/definition.js'
 import type { GraphBuilder } from '../api/builder-types.js'
 import type { AcceptedInput, Returned, Sent, WithParsedTypes } from '../api/sent-types.js'
@@ -11,13 +12,17 @@ import { buildGraph } from '../graphs/builder.js'
 import type { RunSettings } from '../graphs/graph.js'
 import { defineWorkflow, GRAPH_OPTION_NAMES } from './definition.js'
 
-const OPTION_NAMES = [...new Set([...Object.keys(TASK_OPTION_TYPES), ...GRAPH_OPTION_NAMES])]
+const OPTION_NAMES = [...new Set([...Object.keys(TASK_OPTION_TYPES), ...GRAPH_OPTION_NAMES])].filter(
+  (name) => name !== 'queue',
+)
 
 /**
  * The options of {@link fn}, which combine the options of a task and of a workflow. Three defaults differ:
  * `maxAttempts` is 1, `onFailure` is `'fail'`, and `retention` is `'1d'`.
  */
-export interface FnOptions<Input = unknown> extends TaskOptions, Omit<GraphOptions<Input>, 'signals' | 'limit'> {}
+export interface FnOptions<Input = unknown>
+  extends TaskOptions,
+    Omit<GraphOptions<Input>, 'signals' | 'limit' | 'queue'> {}
 
 /**
  * A function definition, as returned by {@link fn}. It can be used wherever a task or a workflow can, except that
@@ -65,6 +70,11 @@ export function fn(name: string, ...rest: unknown[]): Fn {
   const [options, handler] = optionsAndFunction<FnOptions>('fn', rest)
   expectArgument('the options', options, 'an object')
   const given = Object.entries(options).filter(([, value]) => value !== undefined)
+  if (given.some(([option]) => option === 'queue')) {
+    const problem = `the fn ${name} cannot have a queue, because a workflow that runs it as a task would bypass that`
+    const example = "workflow('name', { queue }, (ctx, input) => ctx.step('work', () => work(input)))"
+    throw new HoldfastError('INVALID_ARGUMENT', `${problem}; use a workflow, as in ${example}`)
+  }
   expectOptionNames(Object.fromEntries(given), OPTION_NAMES)
   const taskOptions = Object.fromEntries(given.filter(([option]) => option in TASK_OPTION_TYPES))
   const workflowOptions = Object.fromEntries(given.filter(([option]) => !(option in TASK_OPTION_TYPES)))

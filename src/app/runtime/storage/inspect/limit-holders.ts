@@ -1,7 +1,7 @@
 /** Finds out what a run that waits for a limit is waiting for. It reads the store, so no host is needed. */
 import type { Holdfast } from '../../../../client/types.js'
 import { shardNumber } from '../../../model/entity/rows.js'
-import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
+import { isQueueName, LIMITER, parseLimiterId, parsePermitName, queueNameOf } from '../../../model/limit/protocol.js'
 import type { LimiterState } from '../../../model/limit/state.js'
 import type { RunStatus } from '../../../model/workflow/api/types.js'
 import { skipOtherFormat } from '../../../model/workflow/rows/run-format.js'
@@ -10,6 +10,7 @@ import { describeRun } from '../../../model/workflow/views/run-views.js'
 import { readRunIfPresent } from '../values/liveness.js'
 import { readLimiter } from './limits.js'
 import { type RegisteredType, readEntityTypes } from './lists.js'
+import { readQueueHead } from './queues.js'
 
 const HOLDERS_READ_MAX = 3
 
@@ -22,27 +23,42 @@ export interface LimitHolder {
   readonly failure: string | undefined
 }
 
+type RunName = Pick<LimitHolder, 'workflow' | 'id'>
+
 /** Explains a wait for a limit that has no holder. */
 export const NO_HOLDER_ADVICE =
   "No run holds it. Unless its rate is used up, the request for this run's permit has not arrived: see holdfast outbox list. If the entity or consumer that started the run is gone for good, cancel the run, and restart it."
 
-/** Returns the first few holders of the limiter with this id, which is `name` or `name/key`. */
+/** Returns the first few holders of the limit with this id, which is `name` or `name/key`. */
 export async function readLimitHolders(db: Holdfast, app: string, limit: string): Promise<LimitHolder[]> {
-  const shard = { app, type: LIMITER.type, number: shardNumber(limit, LIMITER.shards) }
-  const [limiter, types] = await Promise.all([readLimiter(db, { shard, id: limit }), readEntityTypes(db, [app])])
-  return readHoldersOf({ db, app }, limiter.state as LimiterState, types)
+  const types = await readEntityTypes(db, [app])
+  if (!isQueueName(limit)) {
+    const shard = { app, type: LIMITER.type, number: shardNumber(limit, LIMITER.shards) }
+    return readHoldersOf(
+      { db, app },
+      holdersOf((await readLimiter(db, { shard, id: limit })).state as LimiterState),
+      types,
+    )
+  }
+  const { name, key = '' } = parseLimiterId(limit)
+  const workflow = types.find(({ type }) => queueNameOf(type) === name)
+  const id = workflow && (await readQueueHead(db, workflow, key))
+  return workflow && id ? readHoldersOf({ db, app }, [{ workflow: workflow.type, id }], types) : []
 }
 
-/** Returns the first few holders of a limiter. It reads only the runs of `workflows`. */
+export function holdersOf({ holders }: LimiterState): RunName[] {
+  return [...holders.keys()].map(parsePermitName)
+}
+
+/** Reads the first few of a limit's holders. It reads only the runs of `workflows`. */
 export function readHoldersOf(
   { db, app }: { db: Holdfast; app: string },
-  { holders }: LimiterState,
+  holders: readonly RunName[],
   workflows: readonly RegisteredType[],
 ): Promise<LimitHolder[]> {
   const entityTypes = new Map(workflows.map((row) => [row.type, row]))
-  const permits = [...holders.keys()].slice(0, HOLDERS_READ_MAX)
   return Promise.all(
-    permits.map(parsePermitName).map(async ({ workflow, id }) => {
+    holders.slice(0, HOLDERS_READ_MAX).map(async ({ workflow, id }) => {
       const run = await readRunIfPresent({ db, app, entityTypes }, workflow, id).catch(skipOtherFormat)
       return {
         workflow,

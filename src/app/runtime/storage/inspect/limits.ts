@@ -8,18 +8,23 @@ import type { Holdfast } from '../../../../client/types.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityKey, keys, shardNumber } from '../../../model/entity/rows.js'
+import { ARRIVALS_PER_MS, type QueueEntry } from '../../../model/entity/shard/queue-index.js'
 import { limiterDefinition } from '../../../model/limit/limiter.js'
+import { PRIORITY_DEFAULT } from '../../../model/limit/priority.js'
 import {
   LIMITER,
   type LimitSettings,
   parseLimiterId,
   parsePermitName,
+  QUEUE_SETTINGS,
   type QueuePosition,
+  queueNameOf,
 } from '../../../model/limit/protocol.js'
 import { estimateLength, type Waiter } from '../../../model/limit/queue.js'
 import type { LimiterState } from '../../../model/limit/state.js'
 import { readEntity } from '../../base/log.js'
-import { entityIds } from './lists.js'
+import { entityIds, readEntityTypes, type StoredEntityType } from './lists.js'
+import { readQueues } from './queues.js'
 
 /** A definition that can load any stored limiter. It declares no limits, since the state has their settings. */
 export const genericLimiter = limiterDefinition(new Map(), appLimits)
@@ -50,6 +55,30 @@ export async function* readLimits(db: Holdfast, app: string, name?: string): Asy
     const machine = await readLimiter(db, key)
     if (machine.exists) yield await statusOf(db, key, machine.state as LimiterState)
   }
+  yield* readWorkflowQueues(db, app, name)
+}
+
+/** Yields the queues of the workflows that have the option `queue`, each as the key of an ordered limit. */
+async function* readWorkflowQueues(db: Holdfast, app: string, name?: string): AsyncGenerator<LimitStatus> {
+  for (const workflow of await readEntityTypes(db, [app])) {
+    if (!workflow.hasQueue || (name !== undefined && name !== queueNameOf(workflow.type))) continue
+    for await (const { key, holder, next, waiting } of readQueues(db, workflow)) {
+      yield {
+        name: queueNameOf(workflow.type),
+        key,
+        ...QUEUE_SETTINGS,
+        holders: holder === undefined ? [] : [userOf(workflow, holder)],
+        waiting,
+        next: next
+          .slice(0, WAITERS_LISTED)
+          .map((entry) => ({ ...userOf(workflow, entry), priority: PRIORITY_DEFAULT })),
+      }
+    }
+  }
+}
+
+function userOf({ type }: StoredEntityType, { id, order }: QueueEntry): LimitUser {
+  return { run: `${type}/${id}`, since: Math.floor(order / ARRIVALS_PER_MS) }
 }
 
 /**
@@ -68,7 +97,12 @@ export async function readLimitQueues(db: Holdfast, app: string, keysMax: number
     const sinceMs = queue.front.reduce((min, { since }) => Math.min(min, since), Number.POSITIVE_INFINITY)
     return { name: parseLimiterId(id).name, waiting: estimateLength(queue), sinceMs }
   })
-  return { queues: await Promise.all(queues), isPartial: ids.length > keysMax }
+  const measured = await Promise.all(queues)
+  for await (const { name, waiting, next } of readWorkflowQueues(db, app)) {
+    if (measured.length >= keysMax) return { queues: measured, isPartial: true }
+    measured.push({ name, waiting, sinceMs: next[0]?.since ?? Number.POSITIVE_INFINITY })
+  }
+  return { queues: measured, isPartial: ids.length > keysMax }
 }
 
 /** Loads a limiter from its log. `state` of the result is a `LimiterState`. */
