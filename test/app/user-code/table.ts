@@ -22,6 +22,7 @@ import {
   inlineStep,
   isolatedTask,
   limitFunction,
+  queueFunction,
   singleTaskFunction,
   taskHandler,
 } from './places/workflow.js'
@@ -46,6 +47,7 @@ export const TABLE: readonly Place[] = [
   schemaOverHttp,
   builder,
   limitFunction,
+  queueFunction,
   taskHandler,
   isolatedTask,
   compensation,

@@ -274,6 +274,14 @@ export const PLACES: Record<string, Place> = {
   'the error of a run': inRun(/job/, () => Promise.reject(new Error(MARKER))),
   'the owner and fairness key': inRun(/job/, nothing, startWith(null, { owner: MARKER, fairnessKey: MARKER })),
   'a label': inRun(/label/, (ctx) => ctx.child(leaf, 'x'), startWith(null, { labels: { user: MARKER } })),
+  'the key of a queue': {
+    ...inRun(/queue/, nothing),
+    modules: [workflow('job', { ...SETTINGS, queue: () => MARKER }, (ctx) => ctx.waitForSignal('never'))],
+    // Only a run that waits has a row in the index.
+    store: ({ app }) => app.start('job', null, { id: 'first' }).then(() => app.start('job', null, { id: 'r' })),
+    forget: ({ app }) => app.listRuns({ workflow: 'job' }).terminate(),
+    erase: (app) => app.listRuns({ workflow: 'job' }).delete(),
+  },
   'a journal': inRun(/journal/, async (ctx) => void (await ctx.run(echo, MARKER))),
   'a long journal': inRun(/journal/, async (ctx) => {
     for (const step of upTo(1_000)) await ctx.step(`step ${step}`, () => MARKER)

@@ -89,6 +89,21 @@ export const limitFunction: Place = {
   },
 }
 
+export const queueFunction: Place = {
+  name: "a workflow's queue function",
+  isAsync: false,
+  define(code) {
+    const queue = (input: Input) => andThen(code(input), ({ tags }) => tags[0]!)
+    return returningTags(graph('job', { ...ONE_SHARD, queue }, (_, { tags }: Input) => ({ tags })))
+  },
+  cells: {
+    ...limitFunction.cells,
+    'mutates a module constant': cannotOccur('it returns only a string'),
+    'returns something unstorable': outcome('the start fails', /option queue of job returns is undefined/, 'nothing'),
+    'is changed by a deploy': outcome('each run stays in the queue that it has joined', SEES.ok, 'own data'),
+  },
+}
+
 export const taskHandler: Place = {
   name: 'a task',
   isAsync: true,
