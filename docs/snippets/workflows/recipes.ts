@@ -1,5 +1,5 @@
 /** The code of docs/guides/workflow-recipes.md. Its tests are in test/app/runtime/workflows: temporal and endings. */
-import { type App, entity, limit, RejectedError, RetryAfter, workflow } from 'holdfast/app'
+import { type App, entity, queuedId, RejectedError, RetryAfter, workflow } from 'holdfast/app'
 
 /** Stands for other systems. Tests replace its method. */
 export const api = {
@@ -112,12 +112,8 @@ export interface Message {
   readonly text: string
 }
 
-const perUser = limit('per-user', { concurrency: 1, perKey: true, ordered: true })
-
-export const deliver = workflow(
-  'deliver',
-  { limit: ({ user }: Message) => perUser.key(user) },
-  (ctx, { text }: Message) => ctx.step('deliver', () => api.post(`deliver ${text}`)),
+export const deliver = workflow('deliver', { queue: ({ user }: Message) => user }, (ctx, { text }: Message) =>
+  ctx.step('deliver', () => api.post(`deliver ${text}`)),
 )
 
 export const Mailbox = entity(
@@ -127,7 +123,9 @@ export const Mailbox = entity(
     commands: {
       add(ctx, text: string) {
         ctx.emit('added')
-        ctx.send(deliver, ctx.scopedId(`message-${ctx.state.count}`)).start({ user: ctx.id, text })
+        const message = { user: ctx.id, text }
+        const id = queuedId(deliver, message, ctx.scopedId(`message-${ctx.state.count}`))
+        ctx.send(deliver, id).start(message)
       },
     },
   },
