@@ -57,7 +57,10 @@ export function withQueueOfStart<Built extends Graph>(ctx: RunContext, graph: Bu
   expectFormatWithQueues(definition.type, definition)
   const key = earlierKey ?? deliveryOf(ctx).queueKey ?? own.key
   if (!fitsQueue({ id: ctx.id, key, shards: definition.shards }))
-    throw new RejectedError(FOREIGN_ID, { message: describeForeignId(definition.type, ctx.id), slot: slotOf(key) })
+    throw new RejectedError('NOT_A_QUEUED_ID' satisfies typeof FOREIGN_ID, {
+      message: describeForeignId(definition.type, ctx.id),
+      slot: slotOf(key),
+    })
   return { ...graph, limits: graph.limits!.map((spec) => (spec === own ? { ...own, key } : spec)) }
 }
 
