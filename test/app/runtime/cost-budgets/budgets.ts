@@ -1,4 +1,4 @@
-/** The cost budgets are a table in the performance page. This reads and writes its rows, and compares costs with them. */
+/** The cost budgets are a table in README.md. This reads and writes its rows, and compares costs with them. */
 
 /** The average cost of one operation. */
 export interface Cost {

@@ -9,7 +9,7 @@ import { root } from '../../../conventions/project.js'
 import { type Cost, findBreaches, readBudget, withBudget } from './budgets.js'
 import { OPERATIONS } from './workloads.js'
 
-const PAGE = join(root, 'docs/reference/performance.md')
+const PAGE = join(root, 'test/app/runtime/cost-budgets/README.md')
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url))
 const PINNED_NODE = readFileSync(join(root, '.node-version'), 'utf8').trim()
 const FLAGS = [
