@@ -83,7 +83,7 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
 )
 const write: fc.Arbitrary<Write> = fc.oneof(
   record({ kind: fc.constant('put' as const), key: binary, codec, value: bytes, ttlMs: optionalMs }),
-  record({ kind: fc.constant('delete' as const), key: binary }),
+  record({ kind: fc.constantFrom('delete' as const, 'blindDelete' as const), key: binary }),
   record({ kind: fc.constant('expire' as const), key: binary, ttlMs: optionalMs }),
   record({ kind: fc.constant('increment' as const), key: binary, by: fc.maxSafeInteger(), codec, ttlMs: optionalMs }),
 )

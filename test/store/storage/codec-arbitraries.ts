@@ -48,7 +48,7 @@ const anyCondition = fc.oneof(
 
 const anyWrite = fc.oneof(
   fc.record({ kind: fc.constant('put'), key: anyKey, codec: anyCodec, value: anyValue, ttlMs: anyOptionalMs }),
-  fc.record({ kind: fc.constant('delete'), key: anyKey }),
+  fc.record({ kind: fc.constantFrom('delete', 'blindDelete'), key: anyKey }),
   fc.record({
     kind: fc.constant('increment'),
     key: anyKey,

@@ -19,6 +19,7 @@ export function checkDecodable(writes: readonly Write[]): void {
         checkValue(write)
         break
       case 'increment':
+      case 'blindDelete':
         checkKey(write.key)
         break
       case 'delete':

@@ -90,8 +90,8 @@ function openTransactionOf(command: WriteCommand, records: readonly StateRecord[
   return { kind: 'prepared', ...prepare, version, priority, reads, records: records.map(withOwnValue) }
 }
 
-/** A value may be a view of a whole Raft entry, which a lock must not keep in memory. */
-function withOwnValue(record: StateRecord): StateRecord {
+/** A value may be a view of a whole Raft entry, which a lock must not keep in memory. A lock is stored, so it has no hints. */
+function withOwnValue({ isBlind: _, ...record }: StateRecord): StateRecord {
   return { ...record, value: record.value && new Uint8Array(record.value) }
 }
 

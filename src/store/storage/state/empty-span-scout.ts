@@ -20,6 +20,8 @@ interface PendingScan {
  * Fills `EmptySpans` before a client's scan has to. It samples the deleted keys, and scans from each sample in both
  * directions up to the nearest live row. So a replica also knows the spans that nobody has read there: those of a bulk
  * delete or of expired keys, and those of a queue for which it has been a follower.
+ *
+ * It is not told of blind deletes. Few scans pass those keys, and reading them all would cost as much as deleting them.
  */
 export class EmptySpanScout {
   readonly #state: Pick<StateStore, 'scan'>

@@ -3,7 +3,7 @@ import { decodeKey } from '../../../client/data/keys.js'
 import { homeWriteOf } from '../../../client/routing/write-parts.js'
 import type { Key, Version } from '../../../common/base/ids.js'
 import { contains } from '../../../common/base/span.js'
-import type { Write } from '../../../common/protocol/writes.js'
+import { isDelete, type Write } from '../../../common/protocol/writes.js'
 import { isSameRecord, type RecordsModel } from '../checkers/records.js'
 import type { SimNode } from '../node.js'
 
@@ -59,7 +59,7 @@ export class AcknowledgedWrites {
         (expiresAt === undefined) === ((write.ttlMs ?? write.expiresAt) === undefined) &&
         isSameRecord(record, { ...write, version, expiresAt })
       )
-    return (record.value === null) === (write.kind === 'delete')
+    return (record.value === null) === isDelete(write)
   }
 
   #isAbsent(key: Key, version: Version): boolean {
