@@ -13,7 +13,8 @@ import { hashOfBytes } from '../../model/workflow/state/digest.js'
 import { VALUES_BYTES_MAX } from '../../model/workflow/state/run.js'
 import type { ResultChunk, RunAddress } from '../base/messages.js'
 import { retryTransient } from '../base/timing.js'
-import { type PendingValue, pendingValue, ValueStorage } from '../storage/values/storage.js'
+import { type PendingValue, pendingValue } from '../storage/values/storage.js'
+import { ValueWriter } from '../storage/values/writer.js'
 import { type AppContext, requireEntityType } from './built-in.js'
 
 /** Returns the input in the form in which it must be stored before the start, or null if the call can carry it. */
@@ -34,7 +35,7 @@ export async function uploadInput(context: AppContext, workflow: string, pending
   // Nothing would ever delete the input of a workflow that does not exist.
   const { app } = await requireEntityType(context, 'workflow', workflow)
   const untilMs = context.clock.monotonicMs() + context.timeoutMs
-  const storage = new ValueStorage(context.db, app)
+  const storage = new ValueWriter(context, app)
   try {
     await retryTransient(
       context,

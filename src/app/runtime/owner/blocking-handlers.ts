@@ -4,10 +4,15 @@
  * The watchdog also quarantines the invocation, but only on its own entity. A client could hang the next host by
  * changing either the input or the entity's id. So a listed handler runs with a time limit on all entities of its type,
  * until its entry expires (decision 0048).
+ *
+ * Each new entry counts as a change of the registry, which hosts poll anyway. So they need not poll an empty list.
  */
 import type { Holdfast } from '../../../client/types.js'
-import { keys, parseBlockingHandlerKey, type ShardKey } from '../../model/entity/rows.js'
+import { FORMAT_OF_0_9 } from '../../../common/base/library.js'
+import { keys, parseBlockingHandlerKey, type RowKey, type ShardKey } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
+import type { Directory } from '../routing/directory.js'
+import { registryChange } from '../routing/registry.js'
 
 /** Lists a handler whose host the watchdog is about to end. */
 export async function recordBlockingHandler(
@@ -15,7 +20,7 @@ export async function recordBlockingHandler(
   { app, type }: ShardKey,
   { handler, ttlMs }: { handler: string; ttlMs: number },
 ): Promise<void> {
-  await db.put(keys.blockingHandlers(app, type, handler), true, { ttl: ttlMs, codec: 'msgpack' })
+  await addEntry(db, app, { key: keys.blockingHandlers(app, type, handler), ttlMs })
 }
 
 /**
@@ -29,20 +34,26 @@ export async function recordSuspectedHandler(
   { handler, ttlMs, token }: { handler: string; ttlMs: number; token: string },
 ): Promise<() => Promise<unknown>> {
   const key = keys.blockingHandlers(app, type, handler, token)
-  await db.put(key, true, { ttl: ttlMs, codec: 'msgpack' })
+  await addEntry(db, app, { key, ttlMs })
   return () => db.delete(key)
+}
+
+async function addEntry(db: Holdfast, app: string, { key, ttlMs }: { key: RowKey; ttlMs: number }): Promise<void> {
+  await db.batch([{ put: key, value: true, ttl: ttlMs, codec: 'msgpack' }, registryChange(app)])
 }
 
 /** A host's copy of the list. */
 export class BlockingHandlers {
   readonly #ports: AppPorts
-  readonly #app: string
+  readonly #directory: Directory
   #handlers: readonly { readonly type: unknown; readonly handler: unknown }[] = []
   #isReading = false
+  /** The version of the registry that was known before the list was last read. */
+  #readAtVersion: number | null = null
 
-  constructor(ports: AppPorts, app: string) {
+  constructor(ports: AppPorts, directory: Directory) {
     this.#ports = ports
-    this.#app = app
+    this.#directory = directory
   }
 
   has(type: string, handler: string): boolean {
@@ -52,15 +63,25 @@ export class BlockingHandlers {
   /** Never rejects. */
   async refresh(): Promise<void> {
     const { db, userCode } = this.#ports
-    if (userCode.timeLimit === undefined || this.#isReading) return
+    if (userCode.timeLimit === undefined || this.#isReading || !this.#mayHaveChanged()) return
     this.#isReading = true
+    const { app, registryVersion } = this.#directory
     try {
-      const rows = db.scan({ prefix: keys.blockingHandlers(this.#app), keysOnly: true })
+      const rows = db.scan({ prefix: keys.blockingHandlers(app), keysOnly: true })
       this.#handlers = await Array.fromAsync(rows, ({ key }) => parseBlockingHandlerKey(key))
+      this.#readAtVersion = registryVersion
     } catch {
       // The old list stays until the next refresh.
     } finally {
       this.#isReading = false
     }
+  }
+
+  #mayHaveChanged(): boolean {
+    const { format, registryVersion } = this.#directory
+    // A watchdog of 0.8.0 adds its entries silently. Without the marker, the version stays 0 whatever happens.
+    const areEntriesAnnounced = format >= FORMAT_OF_0_9 && registryVersion !== 0
+    // Nothing announces that an entry has expired or was withdrawn.
+    return !areEntriesAnnounced || registryVersion !== this.#readAtVersion || this.#handlers.length > 0
   }
 }

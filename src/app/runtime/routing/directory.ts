@@ -110,6 +110,11 @@ export class Directory {
     return Math.min(this.#registry.format.number, APP_FORMAT)
   }
 
+  /** The store version of the registry's last change that this process has seen, or 0 without a marker. */
+  get registryVersion(): number {
+    return this.#registry.version
+  }
+
   /** The code of this process, if it is a deployed host. */
   get deploy(): Deploy | undefined {
     return this.#ports.deploy

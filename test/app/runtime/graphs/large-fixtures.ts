@@ -17,10 +17,10 @@ export const digestOf = (value: unknown) =>
 export const produce = task('produce', (_, length: number, seed?: unknown) => textOf(length, seed))
 export const digest = task('digest', (_, ...values: unknown[]) => digestOf(values))
 
-/** The rows of all large values of the app, apart from the marks of recent sweeps. */
+/** The rows of all large values of the app, apart from the marks of recent sweeps and writes. */
 export async function valueRows(db: Holdfast, app = 'test'): Promise<string[]> {
   const span = { start: keys.largeValues(app, ''), end: keys.largeValues(app, '\uffff') }
   const rows: string[] = []
   for await (const { key } of db.scan({ ...span, keysOnly: true })) rows.push(String(key))
-  return rows.filter((key) => !key.endsWith(',sweeper'))
+  return rows.filter((key) => !/,(sweeper|lastStored)$/.test(key))
 }

@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { entity, fn, graph, task, workflow } from '../../../../src/app/index.js'
 import { Shard } from '../../../../src/app/runtime/owner/shard.js'
-import { ValueStorage } from '../../../../src/app/runtime/storage/values/storage.js'
+import { ValueWriter } from '../../../../src/app/runtime/storage/values/writer.js'
 import { scenario, upTo } from '../entities/fixtures.js'
 import { PRODUCTION, withHost } from '../workflows/fixtures.js'
 
@@ -90,10 +90,10 @@ it.each([
   return withHost([measure, count], async ({ app, cluster }) => {
     const options = { id: 'a', reuseId: 'ifEnded' } as const
     if (isReused) await app.invoke(measure, '', options)
-    const { store } = ValueStorage.prototype
-    const spy = vi.spyOn(ValueStorage.prototype, 'store')
+    const { store } = ValueWriter.prototype
+    const spy = vi.spyOn(ValueWriter.prototype, 'store')
     onTestFinished(() => spy.mockRestore())
-    spy.mockImplementation(async function (this: ValueStorage, ...args) {
+    spy.mockImplementation(async function (this: ValueWriter, ...args) {
       // This outlasts two sweeps of the host's memory.
       await cluster.clock.sleep(4_100)
       return store.apply(this, args)

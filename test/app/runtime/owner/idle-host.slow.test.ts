@@ -3,14 +3,28 @@
 import { beforeAll, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import { collection, consumer, entity, fn, schedule, workflow } from '../../../../src/app/index.js'
+import { type ConsumerOffset, partitionId } from '../../../../src/app/model/consumer/partition.js'
+import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
+import { encode } from '../../../../src/app/model/entity/values/values.js'
+import { INLINE_INPUT_BYTES_MAX, type ValueKey } from '../../../../src/app/model/workflow/rows/large-values.js'
 import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
+import { ShardOwner } from '../../../../src/app/runtime/host/owner.js'
+import {
+  type BlockingHandlers,
+  recordBlockingHandler,
+  recordSuspectedHandler,
+} from '../../../../src/app/runtime/owner/blocking-handlers.js'
 import { readEarlierTail } from '../../../../src/app/runtime/storage/earlier-tail.js'
 import { START_WITHIN_MS } from '../../../../src/app/runtime/storage/values/liveness.js'
-import { ValueStorage } from '../../../../src/app/runtime/storage/values/storage.js'
+import { pendingValue, ValueStorage } from '../../../../src/app/runtime/storage/values/storage.js'
+import { ValueWriter } from '../../../../src/app/runtime/storage/values/writer.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
-import type { SimulatedHost } from '../../../../src/testing/index.js'
-import { type Fixture, listEntity, scenario } from '../entities/fixtures.js'
+import { FORMAT_OF_0_9 } from '../../../../src/common/base/library.js'
+import type { SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
+import { isFullVolume } from '../../../support/volume.js'
+import { type Fixture, listEntity, scenario, setAppFormat } from '../entities/fixtures.js'
+import { textOf, valueRows } from '../graphs/large-fixtures.js'
 
 const PERIOD_MS = 3_000
 const limits = { timerIndexPeriodMs: PERIOD_MS }
@@ -154,27 +168,130 @@ describe('a host that has stopped scanning finds a timer', () => {
     }))
 })
 
-describe('a host that has stopped sweeping large values', () => {
-  const withBucket = (body: (fixture: Fixture, bucket: ReturnType<ValueStorage['bucketOf']>) => Promise<void>) =>
-    scenario({ modules: [scheduled], limits, timeout: '1h' }, async (fixture) => {
-      await fixture.cluster.clock.sleep(SETTLE_MS)
-      await body(fixture, new ValueStorage(fixture.cluster.db, 'test').bucketOf('scheduled'))
-    })
+/** Gives the only host the time limit of a watchdog, which the simulator lacks, and returns its list of handlers. */
+async function addWatchdog({ app }: Fixture): Promise<BlockingHandlers> {
+  using serve = vi.spyOn(ShardOwner.prototype, 'serve')
+  await app.entity(List, 'watchdog').add('tea')
+  const owner = serve.mock.contexts[0] as ShardOwner
+  Object.assign(owner.ports.userCode, { timeLimit: <T>(code: () => T) => code() })
+  return owner.blockingHandlers
+}
 
-  it('deletes an upload whose start never comes, as soon as it is garbage', () =>
-    withBucket(async ({ cluster }, bucket) => {
-      await bucket.put(['a', 'input', 'hash', 'hash'], 'secret')
-      await cluster.clock.sleep(START_WITHIN_MS + 2 * PERIOD_MS)
-      expect(await Array.fromAsync(bucket.scan({ keysOnly: true }))).toEqual([])
-    }))
+const echo = fn('echo', { shards: 2 }, (_, text: string) => text)
 
-  it('sweeps again once a run has changed', () =>
-    withBucket(async ({ app, cluster }, bucket) => {
-      await bucket.put(['gone', 1, 0, 'hash'], 'garbage')
-      await app.start('scheduled', null)
-      await cluster.clock.sleep(PERIOD_MS + STEP_MS)
-      expect(await Array.fromAsync(bucket.scan({ keysOnly: true }))).toEqual([])
-    }))
+it('an idle host with a watchdog, large values and work that is due later makes no scans', () => {
+  const waiting = workflow('waiting', (ctx) => ctx.sleep('nap', '30d'))
+  const yearly = schedule('yearly', { cron: '0 0 1 7 *' } as never, scheduled)
+  return scenario({ modules: [List, echo, waiting, scheduled, yearly, copier], timeout: '4h' }, async (fixture) => {
+    const { app, cluster, hosts } = fixture
+    await addWatchdog(fixture)
+    await app.entity(List, 'a').ring('bell', 24 * 3_600_000)
+    await app.start(waiting)
+    await app.invoke(echo, textOf(2 * INLINE_INPUT_BYTES_MAX))
+    await cluster.clock.sleep(START_WITHIN_MS + 5 * 60_000)
+    const scans = spyOnScans(hosts[0]!)
+    await cluster.clock.sleep(isFullVolume ? '3h' : '1h')
+    expect(scans.mock.calls.map(([{ start }]) => start)).toEqual([])
+    expect(await valueRows(cluster.db)).not.toEqual([])
+  })
+})
+
+it('an idle consumer makes no commits, and its next owner goes on from its latest cursor', () =>
+  scenario({ modules: [List, copier], limits }, async (fixture) => {
+    const { app, cluster, hosts } = fixture
+    const partition = { shard: shardOf('copier'), id: partitionId(0, 1) }
+    await app.entity(List, 'a').add('tea')
+    await cluster.clock.sleep(SETTLE_MS)
+    const logRows = await countOf(fixture, keys.entity(partition))
+    await cluster.clock.sleep(DUE_MS)
+    expect(await countOf(fixture, keys.entity(partition))).toBe(logRows)
+
+    const idleCursor = () => cluster.db.get<ConsumerOffset>(keys.index(partition.shard, 'idleCursor', partition.id))
+    await hosts[0]!.close()
+    const { watchCursor } = (await idleCursor())!
+    const writer = await cluster.host({ name: 'test', modules: [List], limits })
+    await app.entity(List, 'b').add('milk')
+    await writer.close()
+    using watch = vi.spyOn(HoldfastClient.prototype, 'watch')
+    await cluster.host({ name: 'test', modules: [List, copier], limits })
+    await cluster.clock.sleep(SETTLE_MS)
+    expect(watch.mock.calls.flatMap(([options]) => options?.from ?? [])).toEqual([watchCursor])
+    expect(await countOf(fixture, keys.index(partition.shard, 'rows'))).toBe(2)
+  }))
+
+describe('a host that has stopped reading the list of blocking handlers', () => {
+  const entry = { handler: 'add', ttlMs: 10_000 }
+  const RECORDS: Record<string, (cluster: SimulatedCluster) => Promise<unknown>> = {
+    'a stuck handler': ({ db }) => recordBlockingHandler(db, shardOf('list'), entry),
+    'a suspected handler': ({ db }) => recordSuspectedHandler(db, shardOf('list'), { ...entry, token: 'token' }),
+    async 'an entry of 0.8.0, before the upgrade is finalized'(cluster) {
+      await setAppFormat(cluster, FORMAT_OF_0_9 - 1)
+      await cluster.db.put(keys.blockingHandlers('test', 'list', 'add'), true, { ttl: entry.ttlMs })
+    },
+  }
+
+  it.each(Object.entries(RECORDS))('learns of %s, and of its expiry', (_, record) =>
+    scenario({}, async (fixture) => {
+      const { cluster } = fixture
+      const handlers = await addWatchdog(fixture)
+      await cluster.clock.sleep(SETTLE_MS)
+      await record(cluster)
+      await cluster.clock.sleep(appLimits.recentCallsMs + 100)
+      expect(handlers.has('list', 'add')).toBe(true)
+      await cluster.clock.sleep(entry.ttlMs + appLimits.recentCallsMs)
+      expect(handlers.has('list', 'add')).toBe(false)
+    }),
+  )
+})
+
+describe('a host that has stopped sweeping large values deletes', () => {
+  const storeUnder = ({ cluster }: Fixture, scope: ValueKey) =>
+    new ValueWriter({ db: cluster.db, clock: HoldfastClient.coreOf(cluster.db)!.clock }, 'test').store(
+      pendingValue(['echo', ...scope], null, encode('garbage'), 'hash'),
+    )
+  /** As 0.8.0 does it, without the marker. */
+  const putSilently = ({ cluster }: Fixture, scope: ValueKey) =>
+    new ValueStorage(cluster.db, 'test').bucketOf('echo').put([...scope, 'hash'], 'garbage')
+  const [INPUT, RESULT] = [
+    ['a', 'input', 'hash'],
+    ['gone', 1, 0],
+  ]
+
+  const GARBAGE: { name: string; afterMs: number; leave(fixture: Fixture): Promise<unknown> }[] = [
+    { name: 'an upload whose start never comes', afterMs: START_WITHIN_MS, leave: (f) => storeUnder(f, INPUT) },
+    { name: 'what a lost worker stores for a run that is gone', afterMs: 0, leave: (f) => storeUnder(f, RESULT) },
+    {
+      name: 'an upload without a marker, once it has been seen',
+      afterMs: START_WITHIN_MS,
+      leave: (f) => putSilently(f, INPUT).then(() => f.app.start('echo', '')),
+    },
+    {
+      name: 'garbage after a change to a run that only another host has',
+      afterMs: 0,
+      async leave(fixture) {
+        await fixture.cluster.host({ name: 'test', modules: [scheduled], limits })
+        await fixture.cluster.clock.sleep(SETTLE_MS)
+        await putSilently(fixture, RESULT)
+        await fixture.app.start('scheduled', null)
+      },
+    },
+    {
+      name: 'what 0.8.0 stores before the upgrade is finalized',
+      afterMs: 0,
+      leave: (f) => setAppFormat(f.cluster, FORMAT_OF_0_9 - 1).then(() => putSilently(f, RESULT)),
+    },
+  ]
+
+  it.each(GARBAGE)('$name', ({ afterMs, leave }) =>
+    scenario({ modules: [echo], limits, timeout: '1h' }, async (fixture) => {
+      const { cluster } = fixture
+      await cluster.clock.sleep(SETTLE_MS)
+      await leave(fixture)
+      expect(await valueRows(cluster.db)).not.toEqual([])
+      await cluster.clock.sleep(afterMs + 2 * PERIOD_MS)
+      expect(await valueRows(cluster.db)).toEqual([])
+    }),
+  )
 })
 
 it('a heartbeat does not wait for its reply before it reads the registry, and reads it only once', () =>

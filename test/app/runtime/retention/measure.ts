@@ -68,7 +68,7 @@ export async function rowsOf(db: Holdfast, type: string): Promise<string[]> {
     const [group, ...rest] = key as [RowKey, ...RowKey]
     const isInShard = group[2] === type && typeof group[3] === 'number' && rest.length > 0
     const isIndexEntry = group[2] === type && group[3] === 'index' && rest.length === 0
-    const isValue = group[3] === 'values' && group[4] === type
+    const isValue = group[3] === 'values' && group[4] === type && group[5] !== 'lastStored'
     if (isInShard || isIndexEntry || isValue) found.push([group.slice(2), rest].flat(2).join('/'))
   }
   const { counts = {}, bufferedEntries = [] } = (await db.get<ShardRecord>(recordKey)) ?? {}

@@ -26,6 +26,7 @@ import { readOrigin, SourceReader } from '../../storage/consumers/source.js'
 import { CrashGuard } from './crash-guard.js'
 import { deadLetterDeletions, deadLetterRows, readDeadLetters } from './dead-letters.js'
 import { BatchEffects, COMMIT_MAX, runHandler } from './effects.js'
+import { maybeStoreIdleCursor, withIdleCursor } from './idle-cursor.js'
 
 const BATCH_BACKOFF = { initialMs: 200, maxMs: 10_000 }
 const DEAD_LETTER_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
@@ -87,6 +88,11 @@ export class PartitionDriver implements ShardDriver<Activation> {
     this.#wake()
   }
 
+  /** Keeps the partition in memory. The driver reads its state in every period, and each load would be a scan. */
+  sweep(): void {
+    this.#shard.activations.get(this.#id)?.markUsed()
+  }
+
   onChange({ machine, committed }: Activation, transition: Transition | 'loaded'): void {
     // The partition was evicted from memory and has a newer revision now, so another host must have taken it over.
     if (transition === 'loaded' && committed > (this.#revision ?? committed)) throw new FencedError(undefined)
@@ -131,8 +137,8 @@ export class PartitionDriver implements ShardDriver<Activation> {
 
   /** Reads the source from the committed offset, and handles its commits until the partition stops at a gap. */
   async #consumeUpToGap(options: { isLossAccepted: boolean }): Promise<void> {
-    const { offset } = await this.#state()
-    const source = new SourceReader(this.#ports, this.#definition, this.#shard.key, offset!, options)
+    const offset = await withIdleCursor(this.#shard, (await this.#state()).offset!)
+    const source = new SourceReader(this.#ports, this.#definition, this.#shard.key, offset, options)
     const reading = new AbortController()
     const unsubscribe = onAbort(this.#stop.signal, () => reading.abort(this.#stop.signal.reason))
     try {
@@ -192,6 +198,7 @@ export class PartitionDriver implements ShardDriver<Activation> {
    * order.
    */
   async #consume(items: readonly SourceItem[], maxAttempts: number): Promise<void> {
+    if (await maybeStoreIdleCursor(this.#shard, (await this.#state()).offset!, items)) return
     const deadLetters = new Set((await this.#state()).deadLetters.map(({ id }) => id))
     const commits = items.flatMap(({ commit }) => commit ?? [])
     const blocked = commits.filter(({ id }) => deadLetters.has(id))

@@ -14,7 +14,7 @@ import type { Activation } from '../../owner/activation.js'
 import { loggerFor } from '../../owner/log-messages.js'
 import type { Shard } from '../../owner/shard.js'
 import { toRunValue } from '../../storage/values/run-values.js'
-import type { ValueStorage } from '../../storage/values/storage.js'
+import type { ValueWriter } from '../../storage/values/writer.js'
 
 const RETRY_DELAY_MS = 1_000
 
@@ -36,11 +36,11 @@ interface Attempt {
  */
 export class TransactionResolver {
   readonly #shard: Shard
-  readonly #storage: ValueStorage
+  readonly #storage: ValueWriter
   /** The ids of the runs in which a step is being resolved. */
   readonly #active = new Set<string>()
 
-  constructor(shard: Shard, storage: ValueStorage) {
+  constructor(shard: Shard, storage: ValueWriter) {
     this.#shard = shard
     this.#storage = storage
   }

@@ -10,7 +10,8 @@ import type { StepState } from '../../../model/workflow/state/step.js'
 import type { Activation } from '../../owner/activation.js'
 import { loggerFor } from '../../owner/log-messages.js'
 import type { Shard } from '../../owner/shard.js'
-import { pendingValue, type ValueStorage } from '../../storage/values/storage.js'
+import { pendingValue } from '../../storage/values/storage.js'
+import type { ValueWriter } from '../../storage/values/writer.js'
 
 const RETRY_DELAY_MS = 1_000
 
@@ -21,11 +22,11 @@ const RETRY_DELAY_MS = 1_000
  */
 export class Offloader {
   readonly #shard: Shard
-  readonly #storage: ValueStorage
+  readonly #storage: ValueWriter
   /** What waits for each run that is being offloaded. The shard's admission control bounds these requests. */
   readonly #waiting = new Map<string, (() => void)[]>()
 
-  constructor(shard: Shard, storage: ValueStorage) {
+  constructor(shard: Shard, storage: ValueWriter) {
     this.#shard = shard
     this.#storage = storage
   }

@@ -1,7 +1,12 @@
 /** Garbage collection of the large values of runs. */
 import type { Bucket, BucketInfo } from '../../../../client/buckets/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import type { Version } from '../../../../common/base/ids.js'
+import { FORMAT_OF_0_9 } from '../../../../common/base/library.js'
+import { RANGE_BY_RANGE } from '../../../../common/base/range-by-range.js'
+import { versionMs } from '../../../../common/base/version.js'
 import { messageOf } from '../../../model/entity/calls/outcome.js'
+import { type EntityTypeRow, keys, type ShardRecord } from '../../../model/entity/rows.js'
 import type { ValueKey } from '../../../model/workflow/rows/large-values.js'
 import type { AppPorts } from '../../base/ports.js'
 import type { Shard } from '../../owner/shard.js'
@@ -9,15 +14,29 @@ import { HostLink } from '../../routing/link.js'
 import type { Router } from '../../routing/router.js'
 import { examineValues, isNeeded, START_WITHIN_MS } from '../../storage/values/liveness.js'
 import { ValueStorage } from '../../storage/values/storage.js'
+import { MARKER_AGE_MS_MAX } from '../../storage/values/writer.js'
 
 /** After a pass, the sweep pauses for this long per value that it has kept, which bounds its share of the load. */
 const PAUSE_MS_PER_VALUE = 20
+/** The number of shard records that are read at once. */
+const READS_MAX = 256
+
+/** What a sweep of one bucket depends on, apart from time. */
+interface SweepInputs {
+  /** Differs after every write to a run of any workflow, because a child uses the bucket of its root. */
+  readonly runs: string
+  /** The store version of the bucket's marker, or 0. See `ValueWriter`. */
+  readonly markerVersion: number
+}
 
 /**
  * Periodically deletes the large values that no run needs. A workflow is swept by the host to which its first shard is
  * assigned. A value that is not needed never becomes needed again, so two hosts that both sweep do no harm.
  *
  * `eraseValuesOf` is not enough, because a worker that was presumed lost may store a value after its run was erased.
+ *
+ * A bucket is *settled* once time alone can turn nothing in it into garbage. It is then skipped while its `SweepInputs`
+ * stay the same, so that an idle host makes no scans.
  */
 export class ValueSweeper {
   readonly #ports: AppPorts
@@ -26,12 +45,9 @@ export class ValueSweeper {
   #dueAtMs: number
   #pausedUntilMs = 0
   #keptCount = 0
-  /**
-   * For each workflow whose bucket was empty, the monotonic time until which it is skipped, unless a run changes. A caller
-   * can upload an input without changing any run, so the bucket is swept again by the time that one could be garbage.
-   */
-  readonly #skippedUntilMs = new Map<string, number>()
-  #hasSkipped = false
+  /** For each workflow whose bucket is settled, what had been read before its last sweep. */
+  readonly #settled = new Map<string, SweepInputs>()
+  #hasErasedRuns = false
 
   constructor(ports: AppPorts, router: Router, storage: ValueStorage) {
     this.#ports = ports
@@ -44,14 +60,8 @@ export class ValueSweeper {
    * Makes a pass due at once. A deployed app that has woken only to erase runs may be asleep before the next period.
    */
   onRunsErased(): void {
-    this.#skippedUntilMs.clear()
+    this.#hasErasedRuns = true
     this.#dueAtMs = 0
-  }
-
-  /** Called within a period of a write to any workflow's shard, by any host. A child uses the bucket of its root. */
-  onRunsChanged(): void {
-    this.#skippedUntilMs.clear()
-    if (this.#hasSkipped) this.#dueAtMs = 0
   }
 
   tick(): void {
@@ -60,41 +70,67 @@ export class ValueSweeper {
 
   async #pass(): Promise<void> {
     const { clock, limits, logger } = this.#ports
+    const { entityTypes, format } = this.#router.directory
     this.#keptCount = 0
-    this.#hasSkipped = false
     this.#dueAtMs = clock.monotonicMs() + limits.timerIndexPeriodMs
     // No second pass starts while this one is running.
     this.#pausedUntilMs = Number.POSITIVE_INFINITY
-    for (const [workflow, { category }] of [...this.#router.directory.entityTypes]) {
-      if (category !== 'workflow' || !this.#isAssigned(workflow)) continue
-      if (clock.monotonicMs() < (this.#skippedUntilMs.get(workflow) ?? 0)) {
-        this.#hasSkipped = true
-        continue
-      }
-      // This is set first, so that a change during the sweep removes it.
-      this.#skippedUntilMs.set(workflow, clock.monotonicMs() + START_WITHIN_MS)
-      await this.#sweep(workflow).catch((error: unknown) => {
-        this.#skippedUntilMs.delete(workflow)
-        logger.log('debug', `the sweep of the large values of ${workflow} will be repeated: ${messageOf(error)}`)
-      })
+    const workflows = new Map(entityTypes.entries().filter(([, { category }]) => category === 'workflow'))
+    const assigned = [...workflows.keys()].filter((workflow) => this.#isAssigned(workflow))
+    // A host of 0.8.0 writes no marker. And erasures can make many passes a second, which would all find a change.
+    const maySkip = assigned.length > 0 && format >= FORMAT_OF_0_9 && !this.#hasErasedRuns
+    this.#hasErasedRuns = false
+    const runs = maySkip ? await this.#readRuns(workflows).catch(() => null) : null
+    for (const workflow of assigned) {
+      await (runs === null ? this.#sweep(workflow) : this.#sweepUnlessSettled(workflow, runs)).catch((error: unknown) =>
+        logger.log('debug', `the sweep of the large values of ${workflow} will be repeated: ${messageOf(error)}`),
+      )
     }
     this.#pausedUntilMs = clock.monotonicMs() + PAUSE_MS_PER_VALUE * this.#keptCount
   }
 
-  async #sweep(workflow: string): Promise<void> {
+  /** Every write to a shard rewrites its record. This includes the workflows that only other hosts have. */
+  async #readRuns(workflows: ReadonlyMap<string, EntityTypeRow>): Promise<SweepInputs['runs']> {
+    const { app } = this.#router.directory
+    const shardKeys = [...workflows].flatMap(([type, { shards }]) =>
+      Array.from({ length: shards }, (_, number) => keys.shardRecord({ app, type, number })),
+    )
+    const sequences: (number | undefined)[] = []
+    for (let at = 0; at < shardKeys.length; at += READS_MAX) {
+      const records = await this.#ports.db.getMany<ShardRecord>(shardKeys.slice(at, at + READS_MAX), RANGE_BY_RANGE)
+      sequences.push(...records.map((record) => record?.sequence))
+    }
+    return JSON.stringify([[...workflows.keys()], sequences])
+  }
+
+  async #sweepUnlessSettled(workflow: string, runs: SweepInputs['runs']): Promise<void> {
+    const { directory } = this.#router
+    const markerVersion = (await this.#ports.db.getEntry(keys.lastValueStored(directory.app, workflow)))?.version ?? 0
+    const settled = this.#settled.get(workflow)
+    if (settled?.runs === runs && settled.markerVersion === markerVersion) return
+    this.#settled.delete(workflow)
+    // The lease of an unfinished upload ends sooner than an input's wait for its start.
+    const mayBeStoring = directory.nowMs() < versionMs(markerVersion as Version) + MARKER_AGE_MS_MAX + START_WITHIN_MS
+    const isFinal = await this.#sweep(workflow)
+    if (isFinal && !mayBeStoring) this.#settled.set(workflow, { runs, markerVersion })
+  }
+
+  /** Returns whether it has examined all values, and runs need all that it has kept. */
+  async #sweep(workflow: string): Promise<boolean> {
     const { directory } = this.#router
     const bucket = this.#storage.bucketOf(workflow)
     const deps = { db: this.#ports.db, app: directory.app, entityTypes: directory.entityTypes }
-    for await (const { key, version, isGarbage } of examineValues(deps, this.#storage, workflow, directory.nowMs())) {
-      this.#skippedUntilMs.delete(workflow)
-      if (!this.#isAssigned(workflow)) return
-      if (!isGarbage) {
+    let isFinal = true
+    for await (const value of examineValues(deps, this.#storage, workflow, directory.nowMs())) {
+      if (!this.#isAssigned(workflow)) return false
+      if (value.isGarbage) await deleteUnchanged(bucket, value)
+      else {
         this.#keptCount++
-        continue
+        isFinal &&= value.isNeeded
       }
-      await deleteUnchanged(bucket, { key, version })
     }
     await bucket.sweep()
+    return isFinal
   }
 
   /** Whether this host sweeps the workflow. Every other host is reached through a `HostLink`. */

@@ -80,7 +80,7 @@ function refersTo(run: RunState, key: ValueKey): boolean {
   return values.some((value) => isLargeValue(value) && isEqualValue(value.$largeValue.key, key))
 }
 
-/** Yields each value in a workflow's bucket, and whether no run needs it or will. The keys are those within the bucket. */
+/** Yields each value in a workflow's bucket, whether a run needs it, and whether none does or will. The keys are those within the bucket. */
 export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, workflow: string, nowMs: number) {
   let last = { scope: '', isNeeded: true }
   for await (const entry of storage.bucketOf(workflow).scan({ keysOnly: true })) {
@@ -90,7 +90,12 @@ export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, 
     if (scope !== last.scope) last = { scope, isNeeded: await isNeeded(deps, key) }
     const mayBeStarting =
       parseValueKey(key).kind === 'input' && nowMs - versionMs(entry.version as Version) < START_WITHIN_MS
-    yield { key: entry.key, version: entry.version, isGarbage: !last.isNeeded && !mayBeStarting }
+    yield {
+      key: entry.key,
+      version: entry.version,
+      isNeeded: last.isNeeded,
+      isGarbage: !last.isNeeded && !mayBeStarting,
+    }
   }
 }
 

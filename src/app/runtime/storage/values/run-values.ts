@@ -27,8 +27,9 @@ import type { AppPorts } from '../../base/ports.js'
 import { retryTransient } from '../../base/timing.js'
 import { ArgumentBudget } from './argument-budget.js'
 import { ByteBudget } from './byte-budget.js'
-import { encodedArray, type PendingValue, pendingValue, ValueStorage } from './storage.js'
+import { encodedArray, type PendingValue, pendingValue } from './storage.js'
 import { ValueCache } from './value-cache.js'
+import { ValueWriter } from './writer.js'
 
 /** A worker tries to store a result for as long as it would try to report it. */
 const STORE_MS_MAX = 600_000
@@ -95,7 +96,7 @@ export function toRunValue(
 
 /** A host's access to the large values of runs, which bounds the memory that they take. */
 export class RunValues {
-  readonly storage: ValueStorage
+  readonly storage: ValueWriter
   readonly #ports: AppPorts
   readonly #argumentsBudget: ArgumentBudget
   /** Workflow functions have their own budget. Tasks hold theirs for as long as they run, and would starve them. */
@@ -104,7 +105,7 @@ export class RunValues {
 
   constructor(ports: AppPorts, app: string) {
     this.#ports = ports
-    this.storage = new ValueStorage(ports.db, app)
+    this.storage = new ValueWriter(ports, app)
     this.#argumentsBudget = new ArgumentBudget(ports.limits.largeArgumentBytesMax)
     this.#functionsBudget = new ByteBudget(ports.limits.largeLoadBytesMax)
     this.#cache = new ValueCache(ports.clock, ports.limits.sharedValueBytesMax)

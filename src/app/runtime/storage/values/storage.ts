@@ -1,5 +1,5 @@
 /**
- * Reads and writes the large values of workflow runs. It keeps them encoded, so that only user code pays for decoding.
+ * Reads the large values of workflow runs. It keeps them encoded, so that only user code pays for decoding.
  *
  * Every scope begins with the workflow and id of the root run. A run may read only values under its own root, so that a
  * forged reference cannot reveal another run's data.
@@ -24,7 +24,7 @@ import { hashOfBytes } from '../../../model/workflow/state/digest.js'
 
 const LOAD_CONCURRENCY = 8
 /** The options of bucket calls. They transfer much data, and so get a longer timeout than other requests. */
-const CALL = { timeout: 30_000 }
+export const BUCKET_CALL = { timeout: 30_000 }
 const MSGPACK_ARRAY_32 = 0xdd
 
 /** Returns the bytes under `key` in the bucket that has this prefix. */
@@ -77,11 +77,6 @@ export class ValueStorage {
    */
   bucketOf(workflow: string): Bucket {
     return this.#db.bucket(keys.largeValues(this.#app, workflow))
-  }
-
-  async store({ reference, bytes }: PendingValue): Promise<void> {
-    const [workflow, ...key] = reference.$largeValue.key
-    await this.bucketOf(workflow as string).put(key, bytes, { ...CALL, codec: 'bytes' })
   }
 
   async exists([workflow, ...key]: ValueKey): Promise<boolean> {
@@ -143,7 +138,7 @@ export class ValueStorage {
   }
 
   #get([workflow, ...key]: ValueKey): Promise<Uint8Array | undefined> {
-    if (this.#reader === undefined) return this.bucketOf(workflow as string).get<Uint8Array>(key, CALL)
+    if (this.#reader === undefined) return this.bucketOf(workflow as string).get<Uint8Array>(key, BUCKET_CALL)
     return this.#reader(keys.largeValues(this.#app, workflow as string), key)
   }
 }
