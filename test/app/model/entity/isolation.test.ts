@@ -160,6 +160,7 @@ describe('a reducer', () => {
     (s) => Object.assign(s.users, { constructor: { n: s.set.size } }),
     (s) => s.map.set(s.map.size, { n: 0 }).delete('a'),
     (s) => Array.from(s.map, ([, each]) => each.n++),
+    (s) => s.set.add(s.map.values().reduce((sum, { n }) => sum + n, 0)),
     (s) => s.set.add(s.players.indexOf(s.value as never)),
     store((s) => s.players.at(-1)),
     store((s) => s.map.get('a')),

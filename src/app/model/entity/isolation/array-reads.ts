@@ -4,6 +4,8 @@
  * and gets each item from `itemAt`, which wraps it as the proxy would.
  */
 
+import { END, StateIterator } from './state-iterator.js'
+
 /** An array of a state. */
 export interface ProxiedArray {
   readonly target: object
@@ -90,11 +92,37 @@ function slice(array: ProxiedArray, [start = 0, end = itemsOf(array).length]: un
   return items.slice(first, end).map((_, at) => array.itemAt(first + at))
 }
 
-function* iterate(array: ProxiedArray): Generator<unknown> {
-  for (let at = 0; at < itemsOf(array).length; at++) yield array.itemAt(at)
+function includes(array: ProxiedArray, [wanted, from]: unknown[]): unknown {
+  if (from !== undefined) return USE_BUILT_IN
+  // Unlike `some`, `findIndex` takes a hole for undefined.
+  const index = itemsOf(array).findIndex((_, at) => {
+    const item = array.itemAt(at)
+    return item === wanted || Object.is(item, wanted)
+  })
+  return index >= 0
 }
 
+/** Without an initial value, the built-in method would take an unwrapped item for it. */
+function reduce(array: ProxiedArray, args: unknown[]): unknown {
+  const [callback, initial] = args
+  if (typeof callback !== 'function' || args.length < 2) return USE_BUILT_IN
+  return itemsOf(array).reduce((result, _, at) => callback(result, array.itemAt(at), at, array.proxy), initial)
+}
+
+function iterate(valueAt: (array: ProxiedArray, index: number) => unknown): Shortcut<ProxiedArray> {
+  return (array) => {
+    let at = -1
+    return new StateIterator(() => {
+      at++
+      return at < itemsOf(array).length ? valueAt(array, at) : END
+    })
+  }
+}
+
+const iterateItems = iterate((array, at) => array.itemAt(at))
+
 export const ARRAY_READS = new Map<string | symbol, Shortcut<ProxiedArray>>([
+  ['entries', iterate((array, at) => [at, array.itemAt(at)])],
   ['every', scanWith('every')],
   ['filter', withCallback(filter)],
   ['find', findWith('findIndex')],
@@ -102,11 +130,12 @@ export const ARRAY_READS = new Map<string | symbol, Shortcut<ProxiedArray>>([
   ['findLast', findWith('findLastIndex')],
   ['findLastIndex', scanWith('findLastIndex')],
   ['forEach', scanWith('forEach')],
+  ['includes', includes],
   ['indexOf', indexOf],
   ['map', scanWith('map')],
+  ['reduce', reduce],
   ['slice', slice],
   ['some', scanWith('some')],
-  // A `break` calls the iterator's `return`, which would end a generator. An array's iterator has none, and can
-  // continue.
-  [Symbol.iterator, (array) => Object.assign(iterate(array), { return: undefined })],
+  ['values', iterateItems],
+  [Symbol.iterator, iterateItems],
 ])

@@ -115,7 +115,7 @@ class Draft implements DraftAccess, ReducerTrace {
   }
 
   read(node: StateNode, property: unknown, value: object): object {
-    if (this.#external.has(value)) return value
+    if (this.#external.size > 0 && this.#external.has(value)) return value
     const key = keyIn(node, property)
     node.usedKeys ??= new Map()
     if (!node.usedKeys.has(key)) node.usedKeys.set(key, false)
@@ -233,10 +233,16 @@ class Draft implements DraftAccess, ReducerTrace {
     for (let at = scanned.start; at < scanned.end; at++) {
       const node = this.#nodes.get(target[at] as object)
       if (node === undefined || array.usedKeys.has(at)) continue
-      const needsVisit = node.isVisited || node.usedKeys !== null || node instanceof DraftArray
-      if (needsVisit) array.usedKeys.set(at, false)
-      else node.isVisited = true
+      if (!this.#maybeSkip(node)) array.usedKeys.set(at, false)
     }
+  }
+
+  /** Marks a container as visited if the reducer has read only primitives from it, and has not moved it. */
+  #maybeSkip(node: DraftNode): boolean {
+    const hasScanned = node instanceof DraftArray && node.scanned !== null
+    if (node.isVisited || node.usedKeys !== null || hasScanned) return false
+    node.isVisited = true
+    return true
   }
 
   /** Visits only the keys that the reducer has used. It cannot have changed or aliased values that it never read. */
@@ -248,6 +254,8 @@ class Draft implements DraftAccess, ReducerTrace {
     // An array with holes cannot be stored. `expectStorablePart` throws the error for it.
     for (let at = minLength; at < length; at++) if (!(at in target)) expectStorablePart(target, this.#path)
     for (const [key, isWritten] of usedKeys) {
+      const node = isWritten ? undefined : this.#nodes.get(valueAt(target, key) as object)
+      if (node !== undefined && this.#maybeSkip(node)) continue
       if (!(isCollection ? target.has(key) : Object.hasOwn(target, key as string))) {
         // An index within the array is missing, which is a hole too.
         if (length > 0 && Number(key) < length) expectStorablePart(target, this.#path)

@@ -2,6 +2,7 @@ import { PROXY_TARGET } from '../../../../client/data/encodable.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { ARRAY_READS, methodOf } from './array-reads.js'
 import { createFacade } from './collection-facade.js'
+import { END, StateIterator } from './state-iterator.js'
 
 /** Decides what user code sees of a state, and what it may change. */
 export interface StateAccess {
@@ -166,15 +167,20 @@ export class StateNode implements ProxyHandler<object> {
       case 'entries':
       case Symbol.iterator:
         if (!(target instanceof Map)) return method.bind(target)
-        // A `break` calls the iterator's `return`, which would end a generator. A map's iterator has none.
-        return () => Object.assign(this.#iterate(target, name !== 'values'), { return: undefined })
+        return () => this.#iterate(target, name !== 'values')
       default:
         return method.bind(target)
     }
   }
 
-  *#iterate(map: Map<unknown, unknown>, withKeys: boolean): Generator<unknown> {
-    for (const [key, value] of map) yield withKeys ? [key, this.#read(key, value)] : this.#read(key, value)
+  #iterate(map: Map<unknown, unknown>, withKeys: boolean): StateIterator {
+    const entries = map.entries()
+    return new StateIterator(() => {
+      const { done, value: entry } = entries.next()
+      if (done) return END
+      const value = this.#read(entry[0], entry[1])
+      return withKeys ? [entry[0], value] : value
+    })
   }
 }
 
