@@ -12,14 +12,14 @@ import type { ReleaseSource } from '../../../src/platform/runner/ports.js'
 const IN_USE = new Promise(() => {})
 const UNUSED = Promise.resolve()
 
-function setUp(limits = { bytes: 2 ** 30, releases: 100 }) {
+function setUp(limits = { bytes: 2 ** 30, releases: 100 }, { isDevelopment = false } = {}) {
   const time = { nowMs: 0 }
   const timers = new Set<() => unknown>()
   const setTimer = (_: number, action: () => void) => {
     timers.add(action)
     return () => void timers.delete(action)
   }
-  const cache = new BundleCache({ clock: { ...realClock, wallMs: () => time.nowMs, setTimer } }, limits)
+  const cache = new BundleCache({ clock: { ...realClock, wallMs: () => time.nowMs, setTimer }, isDevelopment }, limits)
   onTestFinished(() => cache.close())
   const downloaded: string[] = []
 
@@ -52,6 +52,17 @@ function setUp(limits = { bytes: 2 ** 30, releases: 100 }) {
 }
 
 const read = (folder: string, name: string) => readFileSync(join(folder, name), 'utf8')
+
+it.each([
+  { isDevelopment: false, name: 'lib.ts.mjs', isShared: false },
+  { isDevelopment: true, name: 'lib.ts.mjs', isShared: true },
+  { isDevelopment: true, name: 'data.json', isShared: false },
+])("shares the app's $name between releases: $isShared, in development: $isDevelopment", async (row) => {
+  const { release, fetch } = setUp(undefined, row)
+  const inodeIn = async (edition: string) =>
+    lstatSync(join(await fetch(release({ [row.name]: 'same', edition })), row.name)).ino
+  expect((await inodeIn('1')) === (await inodeIn('2'))).toBe(row.isShared)
+})
 
 it('assembles a file whose chunks come in several batches', async () => {
   const { release, fetch } = setUp()

@@ -9,6 +9,7 @@ import { dirname, join } from 'node:path'
 import type { ImportKind, InputOptions, PluginContext } from 'rolldown'
 import { ancestorsOf } from './paths.js'
 import { loadRolldown } from './syntax.js'
+import type { CompiledModule } from './type-exports.js'
 
 const SETTINGS_FILES = ['package.json', 'tsconfig.json']
 const EMPTY_MODULE = '\0empty'
@@ -34,7 +35,7 @@ export interface Link {
 /** What compiling one file has used and produced. */
 export class Compilation {
   /** Null if it has failed. */
-  code: string | null = null
+  output: CompiledModule | null = null
   readonly problems: string[] = []
   readonly warnings: string[] = []
   readonly links: Link[] = []
@@ -90,7 +91,7 @@ export class CompileCache {
     const compilation = await compile()
     // The imports of a module in a data URL are not recorded.
     const hasDataUrl = compilation.resolutions.some(({ specifier }) => specifier.startsWith('data:'))
-    if (compilation.code !== null && compilation.problems.length === 0 && !hasDataUrl)
+    if (compilation.output !== null && compilation.problems.length === 0 && !hasDataUrl)
       this.#entries.set(file, { compilation, settings: this.#settingsOfAll(compilation) })
     return compilation
   }

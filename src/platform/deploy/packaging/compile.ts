@@ -137,8 +137,8 @@ export class Compiler {
     this.#queued.add(file)
   }
 
-  #add(file: string, { code, problems, warnings, links, inlined }: Compilation): void {
-    if (code !== null) this.#outputs.set(outputPathOf(file, this.#loadedByPath), { source: file, code })
+  #add(file: string, { output, problems, warnings, links, inlined }: Compilation): void {
+    if (output !== null) this.#outputs.set(outputPathOf(file, this.#loadedByPath), output)
     for (const problem of problems) this.#problems.add(problem)
     this.#warnings.push(...warnings)
     for (const path of [...inlined].sort()) this.#inlined.add(path)
@@ -166,7 +166,7 @@ export class Compiler {
   async #compile(file: string): Promise<Compilation> {
     const compilation = new Compilation()
     try {
-      compilation.code = await this.#build(file, compilation)
+      compilation.output = { source: file, code: await this.#build(file, compilation) }
     } catch (error) {
       const { errors = [error as Error] } = error as { errors?: Error[] }
       for (const { message } of errors) compilation.problems.push(plain(message))

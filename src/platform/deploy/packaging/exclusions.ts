@@ -1,11 +1,12 @@
 /** Decides which of the user's own files stay out of a release. */
 import { spawnSync } from 'node:child_process'
-import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readFileSync, readSync, type Stats } from 'node:fs'
 import { homedir } from 'node:os'
 import { basename, dirname, extname, join, relative, resolve } from 'node:path'
 import ignore, { type Ignore } from 'ignore'
 import { decodeText } from '../../../common/process/user-text.js'
-import { ancestorsOf, emittedPathOf, isWithin, locate } from './paths.js'
+import { FileCache } from './file-cache.js'
+import { ancestorsOf, emittedPathOf, isWithin, statsOf } from './paths.js'
 
 export const IGNORE_FILE = '.holdfastignore'
 const SECRET_NAME = /\.(env|key|p12|pfx|jks|keystore|tfvars(\.json)?|tfstate)(~|\.(bak|backup|old|orig|local))?$/i
@@ -34,6 +35,7 @@ const SECRET_CONTENTS = [
   /HOLDFAST-BACKUP-KEY-1-[\da-f]{64}/,
 ]
 const OUTPUT_REASON = 'looks like an export or a backup'
+const SECRET_REASON = 'looks like a secret'
 const KEY_SEARCH_BYTES = 64 * 1024
 /** The files that identify the folders of a node, `holdfast dev`, LevelDB, PostgreSQL, MySQL and MongoDB. */
 const DATA_MARKERS = [
@@ -44,6 +46,8 @@ const DATA_MARKERS = [
   ['ibdata1'],
   ['WiredTiger'],
 ]
+
+const contentRisks = new FileCache<string | null>()
 
 /** Why a path is left out. `isExplicit` means that the user has asked for that in the ignore file. */
 export interface Exclusion {
@@ -104,13 +108,14 @@ export class Exclusions {
   #judge(path: string): Verdict {
     if (isWithin(this.#root, path)) return 'included'
     const inherited = this.#verdictOf(dirname(path))
-    const isFolder = locate(path)?.stats.isDirectory() ?? false
     if (typeof inherited !== 'string') return inherited
+    const stats = statsOf(path)
+    const isFolder = stats?.isDirectory() ?? false
     const isListed = this.#isListed(IGNORE_FILE, path, isFolder)
     if (isListed === true) return { path, reason: `is in ${IGNORE_FILE}`, isExplicit: true }
     // Whoever asks to compile a folder does not mean to deploy the secrets in it.
     if (isListed === false && !this.asksToCompile(path)) return 'forced'
-    const reason = isFolder ? folderRisk(path) : fileRisk(path)
+    const reason = isFolder ? folderRisk(path) : fileRisk(path, stats)
     if (reason !== null) return { path, reason, isExplicit: false }
     if (inherited === 'forced' || !this.#isIgnoredByGit(path, isFolder)) return inherited
     return this.#codeFolders.has(path)
@@ -162,13 +167,18 @@ function folderRisk(path: string): string | null {
   return holdsData ? 'is the folder of a database' : null
 }
 
-function fileRisk(path: string): string | null {
+/** `stats` is null if there is no such file, as for a stub. */
+function fileRisk(path: string, stats: Stats | null): string | null {
   if (isHidden(path)) return 'is hidden'
   if (DATA_NAME.test(path)) return 'looks like a database or a log'
-  const start = readStart(path)
-  if (OUTPUT_NAME.test(basename(path)) || OUTPUT_CONTENTS.some((pattern) => pattern.test(start))) return OUTPUT_REASON
-  const isSecret = SECRET_NAME.test(path) || SECRET_CONTENTS.some((pattern) => pattern.test(start))
-  return isSecret ? 'looks like a secret' : null
+  if (OUTPUT_NAME.test(basename(path))) return OUTPUT_REASON
+  const risk = stats === null ? null : contentRisks.getSync(path, stats, () => contentRisk(readStart(path)))
+  return risk ?? (SECRET_NAME.test(path) ? SECRET_REASON : null)
+}
+
+function contentRisk(start: string): string | null {
+  if (OUTPUT_CONTENTS.some((pattern) => pattern.test(start))) return OUTPUT_REASON
+  return SECRET_CONTENTS.some((pattern) => pattern.test(start)) ? SECRET_REASON : null
 }
 
 function isHidden(path: string): boolean {
@@ -178,7 +188,7 @@ function isHidden(path: string): boolean {
 /** Returns the ASCII characters at the start of any file, binary ones too. So no mark or encoding hides a pattern. */
 function readStart(path: string): string {
   // Opening a named pipe would block.
-  if (!locate(path)?.stats.isFile()) return ''
+  if (!statsOf(path)?.isFile()) return ''
   const descriptor = openSync(path, 'r')
   try {
     const buffer = Buffer.allocUnsafe(KEY_SEARCH_BYTES)

@@ -15,8 +15,17 @@ export function isWithin(path: string, folder: string): boolean {
 /** Follows links. Returns null if nothing is there, or if the text is not a valid path. */
 export function locate(path: string): { path: string; stats: Stats } | null {
   try {
-    const stats = statSync(path, { throwIfNoEntry: false })
-    return stats === undefined ? null : { path: realpathSync.native(path), stats }
+    const stats = statsOf(path)
+    return stats === null ? null : { path: realpathSync.native(path), stats }
+  } catch {
+    return null
+  }
+}
+
+/** Like `locate`, without the cost of finding the real path. */
+export function statsOf(path: string): Stats | null {
+  try {
+    return statSync(path, { throwIfNoEntry: false }) ?? null
   } catch {
     return null
   }

@@ -19,6 +19,7 @@ import {
 } from './dependencies.js'
 import { Exclusions, IGNORE_FILE } from './exclusions.js'
 import { buildFolderOf, listedFoldersOf } from './listed-folders.js'
+import { Listings } from './listings.js'
 import {
   findPackage,
   installedPackageOf,
@@ -31,7 +32,7 @@ import {
   scopesOf,
   searchPathsOf,
 } from './packages.js'
-import { ancestorsOf, displayPath, emittedPathOf, isWithin, locate, sourceOfMissing } from './paths.js'
+import { ancestorsOf, displayPath, emittedPathOf, isWithin, locate, sourceOfMissing, statsOf } from './paths.js'
 import { stubOf } from './stubs.js'
 import { referencesOf } from './syntax.js'
 
@@ -39,6 +40,7 @@ const SCRIPT = /\.([cm]?[jt]s|[jt]sx)$/
 /** Hosts have source maps enabled for the app's sake, and would otherwise parse those of every package. */
 const SOURCE_MAP = /\.[cm]?[jt]s\.map$/
 const TYPESCRIPT = /(?<!\.d|\.test|\.spec)\.[cm]?tsx?$/
+const RELATIVE = /^\.\.?\//
 const TOOL_CONFIG = /\.config\.[cm]?ts$/
 const PATH_LENGTH_MAX = 256
 const STRAY_FILES_SHOWN = 10
@@ -76,6 +78,7 @@ class Selector {
   /** The app's project, or the folder of its file if it has none. */
   readonly #root: string
   #exclusions: Exclusions
+  readonly #listings = new Listings()
   /** The user's own modules. The set grows while `run` iterates over it. */
   readonly #modules = new Set<string>()
   readonly #codeFolders = new Set<string>()
@@ -291,7 +294,9 @@ class Selector {
   }
 
   #addRequired(specifier: string, importer: string): void {
-    const file = resolveRequired(specifier, importer)
+    // Most imports of TypeScript name a file that only `tsc` would create, and a failed resolution is slow.
+    const isMissing = RELATIVE.test(specifier) && !this.#listings.mayExist(join(dirname(importer), specifier))
+    const file = isMissing ? null : resolveRequired(specifier, importer)
     if (file !== null && !this.#modules.has(file)) this.#addModule(file)
     const isCompiled = this.#app.compiled.has(importer) && importer !== this.#app.source
     if (file !== null || isCompiled || !/\.[cm]?js$/.test(importer)) return
@@ -332,6 +337,7 @@ class Selector {
     const { cwd } = this.#options
     const find = (base: string) => {
       const path = join(base, text).replace(/\/$/, '')
+      if (!this.#listings.mayExist(path)) return []
       // A string such as '..' or '/' says where to start, and not what to read.
       const isStart = /^[./]*$/.test(text) || isWithin(module, path)
       return !isStart && locate(path) !== null ? [path] : []
@@ -417,7 +423,7 @@ class Selector {
   }
 
   #addOwnFile(path: string): string[] {
-    if (!locate(path)?.stats.isFile()) return []
+    if (!statsOf(path)?.isFile()) return []
     this.#addFile(path)
     return [path]
   }

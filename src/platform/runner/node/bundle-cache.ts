@@ -36,6 +36,7 @@ interface CacheEntry {
 
 interface BundleCacheDeps {
   readonly clock: Clock
+  readonly isDevelopment?: boolean | undefined
 }
 
 /**
@@ -101,7 +102,8 @@ export class BundleCache {
 
   #create(key: string, source: ReleaseSource): CacheEntry {
     this.#lastFolder++
-    const folder = new ReleaseFolder(join(this.#folder.path, String(this.#lastFolder)))
+    const path = join(this.#folder.path, String(this.#lastFolder))
+    const folder = new ReleaseFolder(path, { sharesCode: this.#deps.isDevelopment === true })
     const unpacked = this.#unpack(source, folder).finally(async () => {
       // A download that outlasts `close` may have created the folder again.
       if (this.#isClosed) await rm(this.#folder.path, { recursive: true, force: true })

@@ -7,6 +7,7 @@ import type { ChunkReader } from '../../deploy/release-data.js'
 
 /** Every file takes at least one block of the disk. */
 const BLOCK_BYTES = 4_096
+const CODE = /\.[cm]?[jt]sx?$/
 
 /** A file as it was when its content had been verified. */
 interface VerifiedFile {
@@ -22,11 +23,17 @@ export class ReleaseFolder {
   bytes = 0
   readonly #files: VerifiedFile[] = []
   readonly #byContent = new Map<string, VerifiedFile>()
+  readonly #sharesCode: boolean
   readonly #links: string[] = []
   #folders: readonly string[] = []
 
-  constructor(path: string) {
+  /**
+   * With `sharesCode`, the app's own code is shared like that of packages. Copying it would delay each save in
+   * `holdfast dev`, where no earlier release has to be kept safe from an app that rewrites its own code.
+   */
+  constructor(path: string, { sharesCode }: { sharesCode: boolean }) {
     this.path = path
+    this.#sharesCode = sharesCode
   }
 
   /**
@@ -75,18 +82,19 @@ export class ReleaseFolder {
 
   /** The files of packages are shared as hard links, as pnpm does. The app's own are copied, since it may write to them. */
   async #reuse(file: IndexedFile, others: readonly ReleaseFolder[]): Promise<boolean> {
-    const key = contentKey(file)
+    const key = this.#keyOf(file)
     const path = join(this.path, file.path)
+    const isShared = this.#isShared(file)
     for (const other of others) {
       const original = other.#byContent.get(key)
       if (original === undefined || !isUnchanged(original, statsOfSync(original.path))) continue
-      const created = isInPackage(file)
+      const created = isShared
         ? link(original.path, path)
         : copyFile(original.path, path, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE)
       // The other folder may have been evicted meanwhile, or the file system may have no hard links.
       if (!(await created.then(() => true).catch(() => false))) continue
       // A hard link is the same file, so it has the size and time that have just been checked.
-      if (isInPackage(file)) this.#add({ ...original, path }, key)
+      if (isShared) this.#add({ ...original, path }, key)
       else await this.#record(file.path, key)
       return true
     }
@@ -102,7 +110,16 @@ export class ReleaseFolder {
         await appendFile(join(this.path, file.path), Buffer.concat(parts), options)
       })
     }
-    await forEach(files, (file) => this.#record(file.path, contentKey(file)))
+    await forEach(files, (file) => this.#record(file.path, this.#keyOf(file)))
+  }
+
+  #isShared(file: IndexedFile): boolean {
+    return isInPackage(file) || (this.#sharesCode && CODE.test(file.path))
+  }
+
+  /** Files with the same key are interchangeable. */
+  #keyOf(file: IndexedFile): string {
+    return [isInPackage(file), this.#isShared(file), file.isExecutable, file.bytes, ...file.chunks].join()
   }
 
   async #record(name: string, key: string): Promise<void> {
@@ -116,11 +133,6 @@ export class ReleaseFolder {
     this.#byContent.set(key, file)
     this.bytes += file.size + BLOCK_BYTES
   }
-}
-
-/** Files with the same key are interchangeable. */
-function contentKey(file: IndexedFile): string {
-  return [isInPackage(file), file.isExecutable, file.bytes, ...file.chunks].join()
 }
 
 /** `markAsRead` rounds the time of the last change. */
