@@ -23,7 +23,7 @@ const STATE_PER_COPY = {
     'sweepers',
     'transformingSchemas',
   ],
-  "only the host's copy runs reducers": ['handlers', 'PLACEHOLDER', 'UNCHANGED', 'USE_BUILT_IN'],
+  "only the host's copy runs reducers": ['END', 'handlers', 'PLACEHOLDER', 'UNCHANGED', 'USE_BUILT_IN'],
   'only saves a conversion, which another copy would repeat': ['jsonForms'],
   'each copy allocates from a slab of its own': ['slab', 'used'],
   'never changes once its module has loaded': ['CHECKS'],

@@ -180,6 +180,7 @@ async function addWatchdog({ app }: Fixture): Promise<BlockingHandlers> {
 const echo = fn('echo', { shards: 2 }, (_, text: string) => text)
 
 it('an idle host with a watchdog, large values and work that is due later makes no scans', () => {
+  const hours = isFullVolume ? 3 : 1
   const waiting = workflow('waiting', (ctx) => ctx.sleep('nap', '30d'))
   const yearly = schedule('yearly', { cron: '0 0 1 7 *' } as never, scheduled)
   return scenario({ modules: [List, echo, waiting, scheduled, yearly, copier], timeout: '4h' }, async (fixture) => {
@@ -190,7 +191,7 @@ it('an idle host with a watchdog, large values and work that is due later makes 
     await app.invoke(echo, textOf(2 * INLINE_INPUT_BYTES_MAX))
     await cluster.clock.sleep(START_WITHIN_MS + 5 * 60_000)
     const scans = spyOnScans(hosts[0]!)
-    await cluster.clock.sleep(isFullVolume ? '3h' : '1h')
+    await cluster.clock.sleep(hours * 3_600_000)
     expect(scans.mock.calls.map(([{ start }]) => start)).toEqual([])
     expect(await valueRows(cluster.db)).not.toEqual([])
   })
