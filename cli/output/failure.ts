@@ -37,6 +37,7 @@ function reportRejection(terminal: Terminal, rejection: RejectedError | RunOutco
 }
 
 function rejectionText({ code, message }: RejectedError | RunOutcomeError, details: unknown): string {
+  if (code === 'NOT_A_QUEUED_ID') return printable(message)
   if (code === 'FAILED' && isFailure(details) && typeof details.step === 'string')
     return failureLines(details, `FAILED: ${details.step && `${details.step}: `}`)
       .map(printable)

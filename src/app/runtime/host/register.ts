@@ -32,6 +32,7 @@ import {
 } from '../../model/entity/state/fields.js'
 import { cloneValue, expectSynchronous } from '../../model/entity/values/values.js'
 import { hostedScheduler, scheduler } from '../../model/schedule/scheduler.js'
+import { workflowOf } from '../../model/workflow/definitions/definition.js'
 import { changedQueueProblem } from '../../model/workflow/definitions/queue-option.js'
 import type { AppPorts } from '../base/ports.js'
 import { registryChange } from '../routing/registry.js'
@@ -39,6 +40,7 @@ import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
 import { expectSameOrigin, writeOrigins } from '../storage/consumers/source.js'
 import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
 import { expectMigratedFields, type MigrationCheckPorts } from './migration-check.js'
+import { expectSameQueueKeys } from './queue-check.js'
 import { ensureSalt, withSalt } from './salt.js'
 
 type RegistrationPorts = Pick<AppPorts, 'db' | 'logger' | 'random' | 'generation'> & MigrationCheckPorts
@@ -83,6 +85,8 @@ export async function registerEntityType(
   }
   const changedLayout = changedQueueProblem(type, stored, current) ?? changedKeyProblem(type, stored, current)
   if (changedLayout !== null) throw new HoldfastError('FAILED_PRECONDITION', changedLayout)
+  const hasOtherQueue = stored.queueSource !== current.queueSource
+  if (hasOtherQueue) await expectSameQueueKeys(ports, app, workflowOf(definition))
   const isSameVersion = stored.schemaVersion === schemaVersion
   const added = newMembers(current, stored)
   // A new event or timer leaves the stored states valid, and matters only while older hosts are running.
@@ -117,6 +121,7 @@ export async function registerEntityType(
     stored.schemaVersion < schemaVersion ||
     hasNewField ||
     removal !== null ||
+    hasOtherQueue ||
     stored.retentionHoldMs !== current.retentionHoldMs
   const { backfills } = stored
   let hosted = requireLiveMigrations(definition, liveMigrations)
@@ -254,7 +259,7 @@ export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
     category,
     ...source,
     shards,
-    ...(definition.hasQueue && { hasQueue: true }),
+    ...(definition.hasQueue && { hasQueue: true, queueSource: definition.queueSource! }),
     schemaVersion,
     ...(category === 'entity' ? membersOf(definition) : { members: [] }),
     ...(migrations.length > 0 && { migrations }),

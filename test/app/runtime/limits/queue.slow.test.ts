@@ -74,7 +74,11 @@ describe("a caller's own id", () => {
   const parent = workflow('parent', { onFailure: 'fail' }, (ctx) => ctx.child(spread, 'ann'))
 
   it.each<[string, (app: App) => Promise<unknown>, RegExp]>([
-    ['is refused', (app) => app.invoke(spread, 'ann', { id: 'order-7' }), /^NOT_A_QUEUED_ID: .*order-7; make the id/],
+    [
+      'is refused',
+      (app) => app.invoke(spread, 'ann', { id: 'order-7' }),
+      /^NOT_A_QUEUED_ID: .*order-7; use order-7-\d+,/,
+    ],
     ['works with queuedId', (app) => app.invoke(spread, 'ann', { id: queuedId(spread, 'ann', 'x') }), /^no error/],
     ['is refused for another key', (app) => app.invoke(spread, 'bob', { id: queuedId(spread, 'ann', 'x') }), /^NOT_A/],
     ['works with one shard', (app) => app.invoke(single, 'ann', { id: 'order-7' }), /^no error/],
@@ -104,6 +108,25 @@ describe('a change of the code', () => {
         runners: [],
       }
       expect(incompatibilities(manifestOf([after], SETTINGS), baseline, {}).join()).toMatch(advice)
+    }),
+  )
+
+  type Event = { readonly user: string; readonly account?: string }
+  const keyedBy = (queue: (event: Event) => string, version = 1) =>
+    workflow('a', { queue, version }, async (_, _event: Event) => {})
+  const byUser = keyedBy(({ user }) => user)
+  const OTHER_KEY = /^FAILED_PRECONDITION: the option queue of a has changed, and gives the input of a\/.* another key/
+
+  it.each([
+    ['another key', byUser, keyedBy(({ user, account }) => `${user}/${account}`), OTHER_KEY],
+    ['another key and version', byUser, keyedBy(({ account }) => account!, 2), OTHER_KEY],
+    ['the same key in other words', byUser, keyedBy((event) => event.user), /^no error/],
+    ['inputs of another form', byUser, keyedBy((event) => (event as never as { to: Event }).to.user, 2), /^no error/],
+    ['an earlier version', keyedBy(({ account }) => account!, 2), byUser, /^no error/],
+  ])('is checked against the stored runs by a host with %s', (_, before, after, outcome) =>
+    scenario({ modules: [before] }, async ({ app, cluster }) => {
+      await app.invoke(before, { user: 'ann', account: 'savings' })
+      expect(await errorOf(cluster.host({ name: 'test', modules: [after] }))).toMatch(outcome)
     }),
   )
 

@@ -59,7 +59,7 @@ describe('what a queue cannot do is refused', () => {
     ['an asynchronous key', chosen(async () => 'ann'), 'the queue function returned a promise'],
     ['an id for another workflow', () => queuedId(workflow('a', work), 'ann', 'x'), 'one with the option queue'],
     ['a name without room for its number', () => queuedId(deliver, 'ann', 'x'.repeat(255)), 'the name with its number'],
-    ["an entity's own id", () => testEntity(Sender).call.add(), 'make the id with queuedId(workflow, input, name)'],
+    ["an entity's own id", () => testEntity(Sender).call.add(), 'which queuedId(workflow, input, name) makes of it'],
     ['a schedule with several queues', () => schedule('s', { cron: '0 0 * * *' }, daily), 'ignore scheduledAt'],
   ])('%s', (_, define, advice) => {
     expect(define).toThrow(advice)

@@ -6,6 +6,9 @@ import type { EntityTypeRow } from '../../entity/rows.js'
 import { isOrdered, type LimitSpec, queueSpecOf } from '../../limit/protocol.js'
 import { QUEUE_SHARDS_MAX } from '../api/queue-ids.js'
 
+export const RENAME_ADVICE =
+  'give the changed workflow another name, and start its runs only once the old one has no open runs, which they would not wait for'
+
 /** @throws HoldfastError `INVALID_ARGUMENT` if a workflow with these options cannot have a queue. */
 export function expectQueueOptions({ queue, shards }: { queue: unknown; shards: number }): void {
   if (typeof queue !== 'function')
@@ -49,5 +52,5 @@ export function changedQueueProblem(
 ): string | null {
   if (stored.hasQueue === next.hasQueue) return null
   const problem = `${workflow} is stored ${stored.hasQueue ? 'with' : 'without'} the option queue, which cannot change`
-  return `${problem}, because new runs would overtake the open ones; give the changed workflow another name`
+  return `${problem}, because new runs would overtake the open ones; ${RENAME_ADVICE}`
 }

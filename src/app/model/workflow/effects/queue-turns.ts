@@ -8,7 +8,7 @@ import type { HostedType } from '../../entity/app-format.js'
 import { RejectedError } from '../../entity/calls/outcome.js'
 import { HandlerContext } from '../../entity/context.js'
 import { isQueue, type LimitSpec, limiterIdOf } from '../../limit/protocol.js'
-import { describeForeignId, fitsQueue, slotOf } from '../api/queue-ids.js'
+import { describeForeignId, fitsQueue, idInQueue } from '../api/queue-ids.js'
 import type { Graph } from '../graphs/graph.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { formatOfNewRun } from '../rows/run-format.js'
@@ -16,7 +16,7 @@ import { queuePermitOf } from '../state/permit-state.js'
 import { keepsRulesOf09 } from '../state/run.js'
 
 /**
- * The code of the rejection of a start whose id belongs to another shard. Its details have the queue's `slot`. They must not
+ * The code of the rejection of a start whose id belongs to another shard. Its details have an `id` that fits. They must not
  * have the key, because the log keeps them under an id that no erasure would find.
  */
 export const FOREIGN_ID = 'NOT_A_QUEUED_ID'
@@ -58,8 +58,8 @@ export function withQueueOfStart<Built extends Graph>(ctx: RunContext, graph: Bu
   const key = earlierKey ?? deliveryOf(ctx).queueKey ?? own.key
   if (!fitsQueue({ id: ctx.id, key, shards: definition.shards }))
     throw new RejectedError('NOT_A_QUEUED_ID' satisfies typeof FOREIGN_ID, {
-      message: describeForeignId(definition.type, ctx.id),
-      slot: slotOf(key),
+      message: describeForeignId(definition.type, { id: ctx.id, key }),
+      id: idInQueue(key, ctx.id),
     })
   return { ...graph, limits: graph.limits!.map((spec) => (spec === own ? { ...own, key } : spec)) }
 }

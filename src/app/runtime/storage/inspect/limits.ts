@@ -61,7 +61,7 @@ export async function* readLimits(db: Holdfast, app: string, name?: string): Asy
 /** Yields the queues of the workflows that have the option `queue`, each as the key of an ordered limit. */
 async function* readWorkflowQueues(db: Holdfast, app: string, name?: string): AsyncGenerator<LimitStatus> {
   for (const workflow of await readEntityTypes(db, [app])) {
-    if (!workflow.hasQueue || (name !== undefined && name !== queueNameOf(workflow.type))) continue
+    if (!workflow.hasQueue || ![undefined, workflow.type, queueNameOf(workflow.type)].includes(name)) continue
     for await (const { key, holder, next, waiting } of readQueues(db, workflow)) {
       yield {
         name: queueNameOf(workflow.type),
