@@ -30,6 +30,7 @@ const PORT_MODULES = [
 const HASH_MODULES = [
   'src/app/model/entity/values/checked-hash.ts',
   'src/app/model/entity/values/dropped-fields.ts',
+  'src/app/model/workflow/api/queue-ids.ts',
   'src/app/model/workflow/state/digest.ts',
   'src/app/model/entity/values/escaped-name.ts',
 ]

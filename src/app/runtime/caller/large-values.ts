@@ -13,7 +13,7 @@ import { hashOfBytes } from '../../model/workflow/state/digest.js'
 import { VALUES_BYTES_MAX } from '../../model/workflow/state/run.js'
 import type { ResultChunk, RunAddress } from '../base/messages.js'
 import { retryTransient } from '../base/timing.js'
-import { type PendingValue, pendingValue } from '../storage/values/storage.js'
+import { type PendingValue, pendingValue, ValueStorage } from '../storage/values/storage.js'
 import { ValueWriter } from '../storage/values/writer.js'
 import { type AppContext, requireEntityType } from './built-in.js'
 
@@ -25,6 +25,16 @@ export function largeInputOf({ type, id }: RunAddress, input: unknown): PendingV
   if (!isLargeValue(input) && bytes.length <= INLINE_INPUT_BYTES_MAX) return null
   const hash = hashOfBytes(bytes)
   return pendingValue([type, id, INPUT_SCOPE, hash], input, bytes, hash)
+}
+
+/**
+ * Deletes what a rejected start has stored under an id that nobody else knows. If the run then starts with another id, its
+ * deletion would not find that copy. Never rejects, because the `ValueSweeper` deletes it later too.
+ */
+export async function discardLargeInput(context: AppContext, address: RunAddress, input: unknown): Promise<void> {
+  if (largeInputOf(address, input) === null) return
+  const bucket = new ValueStorage(context.db, context.directory.app).bucketOf(address.type)
+  await bucket.deleteRange({ prefix: [address.id] }).catch(() => {})
 }
 
 /**

@@ -77,7 +77,7 @@ describe("a caller's own id", () => {
     [
       'is refused',
       (app) => app.invoke(spread, 'ann', { id: 'order-7' }),
-      /^NOT_A_QUEUED_ID: .*order-7; use order-7-\d+,/,
+      /^NOT_A_QUEUED_ID: .*order-7; use order-7-\S+,/,
     ],
     ['works with queuedId', (app) => app.invoke(spread, 'ann', { id: queuedId(spread, 'ann', 'x') }), /^no error/],
     ['is refused for another key', (app) => app.invoke(spread, 'bob', { id: queuedId(spread, 'ann', 'x') }), /^NOT_A/],
@@ -88,6 +88,58 @@ describe("a caller's own id", () => {
       expect(await errorOf(start(app))).toMatch(outcome)
     }),
   )
+})
+
+it('a start by name leaves no copy of a large input under the id that it has tried first', () => {
+  const report = workflow('report', { queue: (_text: string) => 'all' }, async () => {})
+  return scenario({ modules: [report] }, async ({ app, cluster }) => {
+    const run = await app.start('report', 'x'.repeat(600_000))
+    await run.result()
+    await run.delete()
+    const bucket = cluster.db.bucket(keys.largeValues('test', 'report'))
+    expect(await Array.fromAsync(bucket.scan({ keysOnly: true }))).toEqual([])
+  })
+})
+
+describe('a start with a signal that joins an open run', () => {
+  /** Each run reads one message, so the next one needs a successor. */
+  function chatOf(read: unknown[], prefix = '') {
+    return workflow('chat', { queue: ({ key }: Item) => prefix + key }, async (ctx, _item: Item) => {
+      const message = await ctx.waitForSignal('message')
+      await ctx.step('read', () => void read.push(message))
+      await ctx.sleep('rest', '10s')
+    })
+  }
+  const send = (app: App, chat: ReturnType<typeof chatOf>, item: Item) =>
+    app.start(chat, item, {
+      id: queuedId(chat, itemOf(0), 'talk'),
+      reuseId: 'ifEnded',
+      withSignal: { name: 'message', data: item.n },
+    })
+
+  it('is refused if its key does not fit the id, and takes no later signal with it', () => {
+    const read: unknown[] = []
+    const chat = chatOf(read)
+    return scenario({ modules: [chat] }, async ({ app, cluster }) => {
+      await send(app, chat, itemOf(0))
+      expect(await errorOf(send(app, chat, itemOf(1, 'other')))).toMatch(/^NOT_A_QUEUED_ID/)
+      await send(app, chat, itemOf(2))
+      await cluster.clock.sleep('30s')
+      expect(read).toEqual([0, 2])
+    })
+  })
+
+  it('gets its successor although a deploy has changed the key', () => {
+    const read: unknown[] = []
+    const chat = chatOf(read)
+    return scenario({ modules: [chat] }, async ({ app, cluster, hosts }) => {
+      for (const n of range(0, 3)) await send(app, chat, itemOf(n))
+      await hosts[0]!.close()
+      await cluster.host({ name: 'test', modules: [chatOf(read, 'new ')] })
+      await cluster.clock.sleep('40s')
+      expect(read).toEqual([0, 1, 2])
+    })
+  })
 })
 
 describe('a change of the code', () => {

@@ -32,6 +32,11 @@ describe('queuedId', () => {
     expect(queuedId(deliver, 'ann', names[0]!)).toBe(ids[0])
   })
 
+  it('gives each key its own id for a name', () => {
+    const ids = range(0, 200).map((n) => queuedId(deliver, `user-${n}`, 'welcome'))
+    expect(new Set(ids).size).toBe(200)
+  })
+
   it('keeps the form of a scoped id, which HTTP clients cannot take', () => {
     expect(isScopedId(queuedId(deliver, 'ann', 'ann/mailbox:message-1~3.1'))).toBe(true)
   })
@@ -58,7 +63,7 @@ describe('what a queue cannot do is refused', () => {
     ['a number as the key', chosen(() => 7), 'the key that the option queue of a returns'],
     ['an asynchronous key', chosen(async () => 'ann'), 'the queue function returned a promise'],
     ['an id for another workflow', () => queuedId(workflow('a', work), 'ann', 'x'), 'one with the option queue'],
-    ['a name without room for its number', () => queuedId(deliver, 'ann', 'x'.repeat(255)), 'the name with its number'],
+    ['a name without room for its suffix', () => queuedId(deliver, 'ann', 'x'.repeat(255)), 'the name with its suffix'],
     ["an entity's own id", () => testEntity(Sender).call.add(), 'which queuedId(workflow, input, name) makes of it'],
     ['a schedule with several queues', () => schedule('s', { cron: '0 0 * * *' }, daily), 'ignore scheduledAt'],
   ])('%s', (_, define, advice) => {

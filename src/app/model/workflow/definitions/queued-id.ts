@@ -1,12 +1,13 @@
 import { expectNoExtraArguments, invalidArgument } from '../../../../common/base/arguments.js'
 import { expectId } from '../../entity/definition.js'
-import { idInQueue } from '../api/queue-ids.js'
+import { idOfNameInQueue } from '../api/queue-ids.js'
 import type { Workflow } from '../api/types.js'
 import { workflowOf } from './definition.js'
 
 /**
- * Returns the id for a run of a workflow that has a `queue`. It is `name` with a short number, which places the run with
- * the others of its queue. The same name and key always give the same id. A start without an id needs none of this.
+ * Returns the id for a run of a workflow that has a `queue`. It is `name` with a short suffix, which places the run with
+ * the others of its queue. The same name and key always give the same id, and another name or key gives another. A start
+ * without an id needs none of this.
  *
  * @experimental
  * @example
@@ -29,7 +30,7 @@ export function queuedId(workflow: unknown, input: unknown, name: string, ...ext
   const { type, queueKeyOf } = workflowOf(workflow)
   if (queueKeyOf === undefined) throw invalidArgument('the workflow', type, 'one with the option queue')
   expectId('the name', name)
-  const id = idInQueue(queueKeyOf(input), name)
-  expectId('the name with its number', id)
+  const id = idOfNameInQueue(queueKeyOf(input), name)
+  expectId('the name with its suffix', id)
   return id
 }

@@ -8,7 +8,7 @@ import type { HostedType } from '../../entity/app-format.js'
 import { RejectedError } from '../../entity/calls/outcome.js'
 import { HandlerContext } from '../../entity/context.js'
 import { isQueue, type LimitSpec, limiterIdOf } from '../../limit/protocol.js'
-import { describeForeignId, fitsQueue, idInQueue } from '../api/queue-ids.js'
+import { describeForeignId, fitsQueue, idOfNameInQueue } from '../api/queue-ids.js'
 import type { Graph } from '../graphs/graph.js'
 import { type RunContext, requireRun } from '../reducers/context.js'
 import { formatOfNewRun } from '../rows/run-format.js'
@@ -43,25 +43,52 @@ export function expectFormatWithQueues(workflow: string, host: Partial<HostedTyp
   )
 }
 
+/** The queue of the run that a new one replaces. */
+export interface EarlierQueue {
+  /** Set for a run that is started over. */
+  readonly earlierQueueKey?: string | undefined
+  /** Set for a successor, whose start has been accepted long ago. */
+  readonly predecessorQueueKey?: string | undefined
+}
+
 /**
  * Returns the graph of a run that begins now, with the queue that the run will join. A message has made its id for the
- * key that its sender has chosen, and a run that is started over for its `earlierKey`. Those hold even if a deploy has
- * changed the key since.
+ * key that its sender has chosen, and a run that is started over for its earlier key. Those hold even if a deploy has
+ * changed the key since. So does the key of a successor's predecessor, unless the id fits the new one.
  *
  * @throws RejectedError `FOREIGN_ID` if the queue is in another shard.
  */
-export function withQueueOfStart<Built extends Graph>(ctx: RunContext, graph: Built, earlierKey?: string): Built {
+export function withQueueOfStart<Built extends Graph>(ctx: RunContext, graph: Built, earlier: EarlierQueue): Built {
   const own = graph.limits?.find(isQueue)
   if (own === undefined) return graph
   const { definition } = HandlerContext.senderOf(ctx)
   expectFormatWithQueues(definition.type, definition)
-  const key = earlierKey ?? deliveryOf(ctx).queueKey ?? own.key
-  if (!fitsQueue({ id: ctx.id, key, shards: definition.shards }))
-    throw new RejectedError('NOT_A_QUEUED_ID' satisfies typeof FOREIGN_ID, {
-      message: describeForeignId(definition.type, { id: ctx.id, key }),
-      id: idInQueue(key, ctx.id),
-    })
+  const chosen = earlier.earlierQueueKey ?? deliveryOf(ctx).queueKey ?? own.key
+  const key = fitsId(ctx, chosen) ? chosen : (earlier.predecessorQueueKey ?? chosen)
+  expectFitsId(ctx, key)
   return { ...graph, limits: graph.limits!.map((spec) => (spec === own ? { ...own, key } : spec)) }
+}
+
+/**
+ * Refuses a start that joins an open run, if its successor would belong to a queue in another shard. `chooseKey` returns
+ * undefined if this host lacks the version of the start.
+ *
+ * @throws RejectedError `FOREIGN_ID`
+ */
+export function expectQueueForSuccessor(ctx: RunContext, chooseKey: () => string | undefined): void {
+  if (!requireRun(ctx).limits?.some(isQueue)) return
+  const key = deliveryOf(ctx).queueKey ?? chooseKey()
+  if (key !== undefined) expectFitsId(ctx, key)
+}
+
+function fitsId(ctx: RunContext, key: string): boolean {
+  return fitsQueue({ id: ctx.id, key, shards: HandlerContext.senderOf(ctx).definition.shards })
+}
+
+function expectFitsId(ctx: RunContext, key: string): void {
+  if (fitsId(ctx, key)) return
+  const message = describeForeignId(HandlerContext.senderOf(ctx).definition.type, { id: ctx.id, key })
+  throw new RejectedError('NOT_A_QUEUED_ID' satisfies typeof FOREIGN_ID, { message, id: idOfNameInQueue(key, ctx.id) })
 }
 
 /** Puts the run at the end of its queue. With `mayTakeTurn`, it gets the turn at once if the queue is empty. */
