@@ -9,10 +9,12 @@ import {
   randomUUID,
   randomUUIDv7,
 } from 'node:crypto'
+import { inspect } from 'node:util'
 import { compileFunction } from 'node:vm'
 import { nanoid } from 'nanoid'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
+import type { App } from '../../../../src/app/index.js'
 import { type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
 import { errorOf } from '../entities/fixtures.js'
@@ -221,6 +223,22 @@ it('code that runs in the midst of a turn, but does not belong to it, sees the n
   await withHost([order], ({ app }) => app.invoke(order), PRODUCTION)
   expect(await seen).toEqual([true, true])
   expect(new Date().constructor).toBe(nativeDate)
+})
+
+it('a turn does not redefine the global Date again, which would discard optimized code, and dates print as before', () => {
+  const order = workflow('order', ONE_SHARD, async (ctx) => {
+    const isTurnTime = new Date().getTime() === ctx.nowMs
+    return { isTurnTime, isSameGlobal: getterOfDate() === before }
+  })
+  const getterOfDate = () => Object.getOwnPropertyDescriptor(globalThis, 'Date')!.get
+  let before: unknown
+  const body = async ({ app }: { app: App }) => {
+    await app.invoke(order)
+    before = getterOfDate()
+    expect(await app.invoke(order)).toEqual({ isTurnTime: true, isSameGlobal: true })
+    expect(inspect(new Date(0))).toBe('1970-01-01T00:00:00.000Z')
+  }
+  return withHost([order], body, PRODUCTION)
 })
 
 describe('the run is stuck, on a production host too,', () => {

@@ -30,6 +30,10 @@ const shared = processWide('turnGlobals', {
   nativeRace: Promise.race.bind(Promise),
   /** The replacement for each `Date`, of which a test's fake timers may install another. */
   dates: new WeakMap<DateConstructor, DateConstructor>(),
+  /** The getter of the global `Date`, once a turn has installed one. */
+  dateGetter: undefined as unknown,
+  /** The replacement for the `Date` with which the open turns have begun. */
+  turnDate: Date,
   isDateReplaced: false,
   isWrapped: false,
   openTurns: 0,
@@ -75,30 +79,43 @@ export function replaceDateForGood(): void {
     return new.target === undefined ? proxy() : Reflect.construct(proxy, args, new.target)
   }
   Object.defineProperties(value, Object.getOwnPropertyDescriptors(Date))
-  for (const [holder, name] of placesOfDate()) Reflect.defineProperty(holder, name, { value })
+  for (const [holder, name] of placesOfDate()) Reflect.defineProperty(holder, name, { value, writable: true })
 }
 
-/** In any other process, code may have kept the original. So only a turn's own code gets the replacement. */
+/**
+ * In any other process, code may have kept the original. So only a turn's own code gets the replacement.
+ *
+ * The global stays an accessor between turns. Each change of its kind would discard the optimized code of every function that
+ * mentions `Date`, such as the encoders. The prototype's property cannot stay, because `util.inspect` needs it to be plain.
+ */
 const holdDate = sharedSwitch('turnDate', () => {
   if (shared.isDateReplaced) return () => {}
-  const replacement = dateForTurns(Date)
-  const restorers = placesOfDate().map(([holder, name]) => {
-    let value: unknown = Reflect.get(holder, name)
-    Reflect.defineProperty(holder, name, {
-      get: () => (currentTurn()?.values === undefined ? value : replacement),
-      set(this: object, assigned: unknown) {
-        // A subclass's prototype inherits this setter.
-        if (this === holder) value = assigned
-        else
-          Object.defineProperty(this, name, { value: assigned, writable: true, enumerable: true, configurable: true })
-      },
-    })
-    return () => Reflect.defineProperty(holder, name, { value, writable: true })
-  })
-  return () => {
-    for (const restore of restorers) restore()
+  // A test may have defined the global anew.
+  if (shared.dateGetter === undefined || getterOf(globalThis, 'Date') !== shared.dateGetter) {
+    switchInTurns(globalThis, 'Date')
+    shared.dateGetter = getterOf(globalThis, 'Date')
   }
+  shared.turnDate = dateForTurns(Date)
+  return switchInTurns(Date.prototype, 'constructor')
 })
+
+/** Makes a property that holds `Date` give a turn the replacement. Returns a function that makes it plain again. */
+function switchInTurns(holder: object, name: string): () => void {
+  let value: DateConstructor = Reflect.get(holder, name)
+  Reflect.defineProperty(holder, name, {
+    get: () => (currentTurn()?.values === undefined ? value : shared.turnDate),
+    set(this: object, assigned: DateConstructor) {
+      // A subclass's prototype inherits this setter.
+      if (this === holder) value = assigned
+      else Object.defineProperty(this, name, { value: assigned, writable: true, enumerable: true, configurable: true })
+    },
+  })
+  return () => Reflect.defineProperty(holder, name, { value, writable: true })
+}
+
+function getterOf(holder: object, name: string): unknown {
+  return Object.getOwnPropertyDescriptor(holder, name)?.get
+}
 
 function placesOfDate(): [holder: object, name: string][] {
   return [
