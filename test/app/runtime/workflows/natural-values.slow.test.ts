@@ -227,7 +227,7 @@ it('code that runs in the midst of a turn, but does not belong to it, sees the n
 
 it('a turn does not redefine the global Date again, which would discard optimized code, and dates print as before', () => {
   const order = workflow('order', ONE_SHARD, async (ctx) => {
-    const isTurnTime = new Date().getTime() === ctx.nowMs
+    const isTurnTime = new Date().toISOString() === new Date(ctx.nowMs).toISOString()
     return { isTurnTime, isSameGlobal: getterOfDate() === before }
   })
   const getterOfDate = () => Object.getOwnPropertyDescriptor(globalThis, 'Date')!.get
