@@ -4,7 +4,7 @@
  */
 
 import { changedKeys, mergeCollections } from '../../src/app/model/entity/collections/registration.js'
-import { type EntityTypeRow, keys, shardNumber } from '../../src/app/model/entity/rows.js'
+import { type EntityTypeRow, keys, registryChange, shardNumber } from '../../src/app/model/entity/rows.js'
 import {
   type Backfill,
   diffFields,
@@ -16,7 +16,6 @@ import {
 } from '../../src/app/model/entity/state/fields.js'
 import { entityExists, readTail } from '../../src/app/runtime/base/log.js'
 import { hasEntities, newMembers } from '../../src/app/runtime/host/register.js'
-import { registryChange } from '../../src/app/runtime/routing/registry.js'
 import { entityIds } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Manifest, ManifestType } from '../../src/platform/deploy/manifest.js'
 import { readManifests } from '../../src/platform/deploy/release-history.js'

@@ -1,9 +1,9 @@
 // `finalizeUpgrade` and runners among several versions. The real next version is in jepsen-like-tests/runs/rolling-upgrade.
 import { describe, expect, it } from 'vitest'
 import { deleteApp, workflow } from '../../../src/app/index.js'
-import { type HostRow, keys } from '../../../src/app/model/entity/rows.js'
+import { type HostRow, keys, registryChange } from '../../../src/app/model/entity/rows.js'
 import { readHome } from '../../../src/app/runtime/routing/home.js'
-import { readRegistry, registryChange } from '../../../src/app/runtime/routing/registry.js'
+import { readRegistry } from '../../../src/app/runtime/routing/registry.js'
 import { fleetOf } from '../../../src/app/runtime/storage/inspect/run-code.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { APP_FORMAT, LIBRARY_VERSION } from '../../../src/common/base/library.js'

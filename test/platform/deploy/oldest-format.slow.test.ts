@@ -1,8 +1,8 @@
 // The first host raises an app of format 8, with the checks of `finalizeUpgrade`.
 import { describe, expect, it } from 'vitest'
-import { type HostRow, keys } from '../../../src/app/model/entity/rows.js'
+import { type HostRow, keys, registryChange } from '../../../src/app/model/entity/rows.js'
 import { readHome } from '../../../src/app/runtime/routing/home.js'
-import { readRegistry, registryChange } from '../../../src/app/runtime/routing/registry.js'
+import { readRegistry } from '../../../src/app/runtime/routing/registry.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { errorOf, List } from '../../app/runtime/entities/fixtures.js'
 import { SETTINGS } from '../../sim/serverless/model.js'

@@ -5,10 +5,9 @@ import { FORMAT_OF_0_9 } from '../../../common/base/library.js'
 import { describeEarlyRows } from '../../model/entity/collections/early-rows.js'
 import { changedKeyProblem, mergeCollections, registrationOf } from '../../model/entity/collections/registration.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
-import { type EntityTypeRow, keys, type RowKey } from '../../model/entity/rows.js'
+import { type EntityTypeRow, keys, type RowKey, registryChange } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 import { readFormat } from '../routing/app-format.js'
-import { registryChange } from '../routing/registry.js'
 
 /**
  * Adds a host's collections to the registrations of their types, once the app's upgrade is finalized. Until then a host

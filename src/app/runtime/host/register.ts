@@ -21,7 +21,7 @@ import { changedKeyProblem, registrationOf } from '../../model/entity/collection
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
 import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
-import { type EntityTypeRow, keys } from '../../model/entity/rows.js'
+import { type EntityTypeRow, keys, registryChange } from '../../model/entity/rows.js'
 import {
   applicableBackfills,
   diffFields,
@@ -35,7 +35,6 @@ import { hostedScheduler, scheduler } from '../../model/schedule/scheduler.js'
 import { workflowOf } from '../../model/workflow/definitions/definition.js'
 import { changedQueueProblem } from '../../model/workflow/definitions/queue-option.js'
 import type { AppPorts } from '../base/ports.js'
-import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
 import { expectSameOrigin, writeOrigins } from '../storage/consumers/source.js'
 import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'

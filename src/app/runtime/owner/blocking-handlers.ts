@@ -9,10 +9,9 @@
  */
 import type { Holdfast } from '../../../client/types.js'
 import { FORMAT_OF_0_9 } from '../../../common/base/library.js'
-import { keys, parseBlockingHandlerKey, type RowKey, type ShardKey } from '../../model/entity/rows.js'
+import { keys, parseBlockingHandlerKey, type RowKey, registryChange, type ShardKey } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 import type { Directory } from '../routing/directory.js'
-import { registryChange } from '../routing/registry.js'
 
 /** Lists a handler whose host the watchdog is about to end. */
 export async function recordBlockingHandler(

@@ -9,13 +9,13 @@ import {
   LIBRARY_VERSION,
   OLDEST_HOSTED,
 } from '../../../common/base/library.js'
-import { keys } from '../../model/entity/rows.js'
+import { keys, registryChange } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 import { readChecked } from '../base/row-shapes.js'
 import type { AppIncarnation } from './app-incarnation.js'
 import { readHome } from './home.js'
 import { type AppProcess, describeVersions, tryRaiseFormat } from './raise-format.js'
-import { NO_FORMAT, registryChange, type StoredFormat } from './registry.js'
+import { NO_FORMAT, type StoredFormat } from './registry.js'
 
 type HostAccess = Pick<AppPorts, 'db' | 'clock'>
 

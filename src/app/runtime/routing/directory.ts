@@ -6,7 +6,7 @@ import type { Version } from '../../../common/base/ids.js'
 import { APP_FORMAT } from '../../../common/base/library.js'
 import { versionMs } from '../../../common/base/version.js'
 import type { Deploy } from '../../model/entity/deploy.js'
-import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.js'
+import { type HeartbeatRow, type HostRow, keys, registryChange } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 import { isHeartbeatRow, readChecked } from '../base/row-shapes.js'
 import { coalesced } from '../base/timing.js'
@@ -14,7 +14,7 @@ import type { FormatGuard } from './app-format.js'
 import type { AppIncarnation } from './app-incarnation.js'
 import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
 import { PauseFollower } from './pause-follower.js'
-import { hostsOfCluster, NO_FORMAT, type Registry, readRegistry, registryChange } from './registry.js'
+import { hostsOfCluster, NO_FORMAT, type Registry, readRegistry } from './registry.js'
 
 /** The number of recent samples from which the cluster's time is estimated. */
 const TIME_SAMPLES = 8

@@ -2,8 +2,8 @@ import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
-import { keys } from '../../model/entity/rows.js'
-import { type RegisteredHost, registryChange } from './registry.js'
+import { keys, registryChange } from '../../model/entity/rows.js'
+import type { RegisteredHost } from './registry.js'
 
 /** The interval at which hosts write heartbeats, and at which all processes check the registry for changes. */
 export const HEARTBEAT_MS = 1_000

@@ -1,8 +1,7 @@
 import { type App, type Entity, type EntityModel, entity, RejectedError } from '../../../../src/app/index.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
-import { keys, shardNumber, suspensionRows } from '../../../../src/app/model/entity/rows.js'
+import { keys, registryChange, shardNumber, suspensionRows } from '../../../../src/app/model/entity/rows.js'
 import { decode } from '../../../../src/app/model/entity/values/values.js'
-import { registryChange } from '../../../../src/app/runtime/routing/registry.js'
 import type { Duration, HoldfastError } from '../../../../src/client/index.js'
 import {
   type SimulatedAppOptions,

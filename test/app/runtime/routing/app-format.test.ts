@@ -1,9 +1,9 @@
 // A host must store and send nothing in an app whose format it does not know, however it comes to meet one.
 import { describe, expect, it } from 'vitest'
 import { checkApp, deleteApp } from '../../../../src/app/index.js'
-import { keys, type ShardRecord, shardNumber } from '../../../../src/app/model/entity/rows.js'
+import { keys, registryChange, type ShardRecord, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import { HOST_PROTOCOL_VERSION } from '../../../../src/app/runtime/base/messages.js'
-import { readRegistry, registryChange } from '../../../../src/app/runtime/routing/registry.js'
+import { readRegistry } from '../../../../src/app/runtime/routing/registry.js'
 import { PROTOCOL } from '../../../../src/browser/protocol.js'
 import { clusterIdOf } from '../../../../src/client/cluster-id.js'
 import type { Holdfast } from '../../../../src/client/index.js'

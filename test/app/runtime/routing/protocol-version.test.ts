@@ -1,11 +1,10 @@
 import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
-import { type HostRow, keys } from '../../../../src/app/model/entity/rows.js'
+import { type HostRow, keys, registryChange } from '../../../../src/app/model/entity/rows.js'
 import { DONE, type Envelope, HOST_PROTOCOL_VERSION } from '../../../../src/app/runtime/base/messages.js'
 import type { AppPorts } from '../../../../src/app/runtime/base/ports.js'
 import { InboundConnections } from '../../../../src/app/runtime/routing/inbound.js'
-import { registryChange } from '../../../../src/app/runtime/routing/registry.js'
 import type { LocalHost, Router } from '../../../../src/app/runtime/routing/router.js'
 import { errorOf, type Fixture, List, scenario } from '../entities/fixtures.js'
 

@@ -9,11 +9,17 @@ import type { BatchOperation, Holdfast } from '../../../../client/types.js'
 import { deployKeys } from '../../../../common/base/app-keys.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { commitAt } from '../../../model/consumer/partition.js'
-import { type EntityTypeRow, keys, type RowKey, type ShardKey, type ShardRecord } from '../../../model/entity/rows.js'
+import {
+  type EntityTypeRow,
+  keys,
+  type RowKey,
+  registryChange,
+  type ShardKey,
+  type ShardRecord,
+} from '../../../model/entity/rows.js'
 import { hostLabel } from '../../../model/entity/shard/host-name.js'
 import { readAppRegistry } from '../../routing/directory.js'
 import { HOST_EXPIRY_MS } from '../../routing/failure-detector.js'
-import { registryChange } from '../../routing/registry.js'
 import { shardsOf } from '../inspect/lists.js'
 
 const PAGE_ROWS = 500

@@ -4,8 +4,7 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { EMPTY_CATALOG, expectIndexFormat, type IndexCatalog } from '../../../model/entity/indexes/catalog.js'
 import { hasCaughtUp } from '../../../model/entity/indexes/progress.js'
 import { indexKeys } from '../../../model/entity/indexes/rows.js'
-import { keys } from '../../../model/entity/rows.js'
-import { registryChange } from '../../routing/registry.js'
+import { keys, registryChange } from '../../../model/entity/rows.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from '../inspect/lists.js'
 
 /** Applies a change atomically. `change` may be called several times, and returns its argument to write nothing. */
