@@ -3,7 +3,7 @@ import type { App, CreateAppOptions } from '../../src/app/index.js'
 import type { EntityCategory } from '../../src/app/model/entity/definition.js'
 import { decode } from '../../src/app/model/entity/values/values.js'
 import { listOfIntactApps } from '../../src/app/runtime/base/row-shapes.js'
-import { readApps, readEntityTypes } from '../../src/app/runtime/storage/inspect/lists.js'
+import { type RegisteredType, readApps, readEntityTypes } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { invalidArgument, notFound } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
@@ -95,11 +95,12 @@ export function withAppOf<T>(
   context: Context,
   options: AppCommandOptions,
   [category, name]: readonly [EntityCategory | 'any', string],
-  action: (app: App, connection: { db: Holdfast; appName: string }) => Promise<T>,
+  action: (app: App, connection: { db: Holdfast; appName: string; stored: RegisteredType }) => Promise<T>,
 ): Promise<T> {
   return withCluster(context, options, async (db) => {
-    const { app: appName } = (await findTypes(db, options, category, name))[0]!
-    return withApp(db, appName, options, (app) => action(app, { db, appName }))
+    const stored = (await findTypes(db, options, category, name))[0]!
+    const appName = stored.app
+    return withApp(db, appName, options, (app) => action(app, { db, appName, stored }))
   })
 }
 

@@ -1,4 +1,6 @@
 import type { Command } from 'commander'
+import type { IndexHandle } from '../../src/app/index.js'
+import type { AnyIndexRow } from '../../src/app/runtime/storage/indexes/read.js'
 import { describeIndexState, readIndexStatuses } from '../../src/app/runtime/storage/indexes/status.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
@@ -11,6 +13,7 @@ import {
   parseValue,
   withAppOf,
 } from '../admin/apps.js'
+import { expectComparableBounds } from '../admin/index-bounds.js'
 import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { integer } from '../input/arguments.js'
@@ -93,11 +96,11 @@ function scanCommand(context: Context): Command {
   return withBounds(command)
     .option('--reverse', 'in descending order')
     .option('--limit <n>', 'at most this many rows, or all with 0', integer({ min: 0 }), 100)
-    .action(({ type, id: name }: EntityName, options: BoundOptions & { reverse?: true; limit: number }) =>
-      withAppOf(context, options, ['entity', type], async (app) => {
+    .action((name: EntityName, options: BoundOptions & { reverse?: true; limit: number }) =>
+      withBoundedIndex(context, name, options, async (index, bounds) => {
         const { reverse, limit } = options
         let remaining = limit || Number.POSITIVE_INFINITY
-        for await (const row of app.index(type, name).scan({ ...boundsOf(options), reverse })) {
+        for await (const row of index.scan({ ...bounds, reverse })) {
           if (remaining === 0) return context.terminal.note(`there are more than ${limit}; --limit 0 prints all\n`)
           remaining--
           await writeJson(context.terminal, valueToJson(row))
@@ -111,9 +114,8 @@ function countCommand(context: Context): Command {
     summary: 'count the rows of an index or collection',
     examples: [`holdfast index count auction/ending --prefix '["acme"]'`],
   })
-  return withBounds(command).action(async ({ type, id: name }: EntityName, options: BoundOptions) => {
-    const bounds = boundsOf(options)
-    const count = await withAppOf(context, options, ['entity', type], (app) => app.index(type, name).count(bounds))
+  return withBounds(command).action(async (name: EntityName, options: BoundOptions) => {
+    const count = await withBoundedIndex(context, name, options, (index, bounds) => index.count(bounds))
     await writeResult(context.terminal, options, { count }, String(count))
   })
 }
@@ -136,6 +138,23 @@ function withBounds(command: Command): Command {
     .option('--prefix <json>', 'only rows whose leading fields have the values in this array')
     .option('--start <json>', 'only rows from these values on')
     .option('--end <json>', 'only rows before these values')
+}
+
+function withBoundedIndex<T>(
+  context: Context,
+  { type, id: name }: EntityName,
+  options: BoundOptions,
+  action: (index: IndexHandle<AnyIndexRow, readonly unknown[]>, bounds: object) => Promise<T>,
+): Promise<T> {
+  const bounds = boundsOf(options)
+  return withAppOf(context, options, ['entity', type], async (app, { db, stored }) => {
+    const fields = stored.collections?.find((each) => each.name === name)?.key
+    const on = fields
+      ? ['$id', ...fields]
+      : (await readIndexStatuses(db, stored)).find((each) => each.name === name)?.on
+    if (on !== undefined) await expectComparableBounds(app, { type, name, on }, bounds)
+    return action(app.index(type, name), bounds)
+  })
 }
 
 function boundsOf(options: BoundOptions): object {
