@@ -48,7 +48,7 @@ export interface LimiterState {
 
 /** Tells when a start stops counting. A limiter gets it as `Sender.driverData`. */
 export interface RateClock {
-  /** The host's own time. That of a commit may be ahead of it, because it is never before the time of its sender. */
+  /** Reads the host's clock. A commit's timestamp may be later, because it is never earlier than the sender's. */
   nowMs(): number
   /** Returns the time at which a whole period has passed since a start. It is at least `startMs + perMs`. */
   periodEndMs(startMs: number, perMs: number): number

@@ -143,7 +143,7 @@ export class EventWatchers {
       const isNext = upTo === 0 ? startsLog(revision, commit) : revision === upTo + 1
       const isErased = commit.cause.kind === 'erasure'
       if (!isNext || isErased) {
-        // A watch cannot resume just before the first revision of a new log.
+        // `from` is exclusive. If the entity was created again, the revision before its first belongs to the deleted one, so name 0.
         const from = isErased ? revision : startsLog(revision, commit) ? 0 : revision - 1
         advice = `${WHY_TRIMMED}. For the events that are left, pass from: ${from}`
         break
