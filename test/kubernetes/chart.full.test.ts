@@ -12,6 +12,7 @@ import { runnerCommand } from '../../cli/commands/runner.js'
 import type { Context } from '../../cli/context.js'
 import { STOP_MS_MAX } from '../../cli/node/stop.js'
 import { VERBS } from '../../src/common/access/permissions.js'
+import { LIBRARY_VERSION } from '../../src/common/base/library.js'
 import { parseCertificate } from '../../src/common/security/ca.js'
 import { root } from '../conventions/project.js'
 import { readDeployFile } from '../deploy/manifests.js'
@@ -179,7 +180,7 @@ describe.skipIf(spawnSync('helm', ['version']).status !== 0)('the Helm chart (ne
   })
 
   it.each<[string, Values, string[]]>([
-    ['the tag of the nodes', { nodes: { tag: '0.8.1' } }, ['node']],
+    ['the tag of the nodes', { nodes: { tag: LIBRARY_VERSION.replace(/\d+(-.*)?$/, '99') } }, ['node']],
     [
       'the tag of the runners',
       { runners: { tag: '0.7.9' } },
