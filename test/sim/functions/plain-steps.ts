@@ -104,7 +104,9 @@ export class PlainSteps implements Steps, Scope {
     this.#call.runningCleanups++
     const cleanup = run()
     const report = (error: unknown) => this.#call.onLoserError(error)
-    for (const result of this.#resultsOfLosers()) void cleanup.catch(() => result.catch(report))
+    void cleanup.catch(() => {
+      for (const result of this.#resultsOfLosers()) void result.catch(report)
+    })
     return cleanup.finally(() => this.#call.runningCleanups--)
   }
 

@@ -113,10 +113,17 @@ describe.each([
   )
 
   it.each<[string, Start]>([
-    ['lets it escape', (ctx, charge) => ctx.nonCancellable(charge)],
-    ['wraps it', (ctx, charge) => wrapped(ctx, () => ctx.nonCancellable(charge))],
-  ])("makes the run stuck until it is retried, if the cleanup of a race's loser %s", (_, cleanUp) => {
-    const start: Start = (ctx, charge) => afterLosing(ctx, () => cleanUp(ctx, charge))
+    ['lets it escape', (ctx, charge) => afterLosing(ctx, () => ctx.nonCancellable(charge))],
+    ['wraps it', (ctx, charge) => afterLosing(ctx, () => wrapped(ctx, () => ctx.nonCancellable(charge)))],
+    [
+      'has begun before the loss',
+      (ctx, charge) =>
+        ctx.race(
+          () => ctx.nonCancellable(charge),
+          () => ctx.sleep('limit', 1),
+        ),
+    ],
+  ])("makes the run stuck until it is retried, if the cleanup of a race's loser %s", (_, start) => {
     return withOrder(start, { busyMs: busyMs + 500 }, async ({ app, cluster, hosts }, provider) => {
       const run = await app.start('order')
       await cluster.clock.sleep('15s')
@@ -177,6 +184,16 @@ describe.each([
 
   it.each<[string, Start]>([
     ['Promise.allSettled', (_, charge) => Promise.allSettled([charge()])],
+    [
+      "the caller of a race's winner",
+      (ctx, charge) =>
+        ctx
+          .race(
+            () => ctx.nonCancellable(charge),
+            () => ctx.sleep('limit', '1m'),
+          )
+          .catch(String),
+    ],
     ["a race's loser", (ctx, charge) => afterLosing(ctx, () => ctx.nonCancellable(charge).catch(String))],
     [
       'a helper',

@@ -46,19 +46,14 @@ export function lostBranchOf({ branches }: Scope): Branch | undefined {
  * A race ignores how its losers end. But if a step of a loser's cleanup fails, and the loser does not catch that, something
  * has been left undone. So this rejects a promise without a handler, which keeps the run from completing.
  */
-function maybeExposeFailure({
-  cleanup,
-  loser,
-}: {
-  cleanup: Promise<unknown>
-  loser: Promise<unknown> | undefined
-}): void {
+function maybeExposeFailure(cleanup: Promise<unknown>, branch: Branch): void {
   const promises = currentTurn()?.promises
-  if (loser === undefined || promises === undefined) return
+  if (promises === undefined) return
   const rethrowFailure = (error: unknown) => {
     if (promises.failureBehind(error) !== undefined) throw error
   }
-  void cleanup.catch(() => loser.catch(rethrowFailure))
+  // The branch may lose while its cleanup is running.
+  void cleanup.catch(() => branch.outcome?.catch(rethrowFailure))
 }
 
 export class Scopes {
@@ -81,7 +76,7 @@ export class Scopes {
   nonCancellable(body: () => unknown): Promise<unknown> {
     const { branches, enclosing } = this.current
     const outcome = this.#run({ branches: [], enclosing, isNonCancellable: true }, body)
-    for (const branch of branches) maybeExposeFailure({ cleanup: outcome, loser: branch.outcome })
+    for (const branch of branches) maybeExposeFailure(outcome, branch)
     this.shieldedCalls++
     const ended = outcome.finally(() => this.shieldedCalls--)
     currentTurn()?.promises?.noteFloating(ended)
