@@ -99,6 +99,7 @@ export const OTHER_VARIABLES: readonly string[] = [
   'HOLDFAST_TOKEN',
   'HOLDFAST_BACKUP_KEY',
   'HOLDFAST_CHECK_REPLAY',
+  'HOLDFAST_QUEUE_KEYS_SINCE',
   // Holdfast sets these for the programs that it starts.
   'HOLDFAST_APP',
   'HOLDFAST_RELEASE',

@@ -283,6 +283,7 @@ export async function startApp(
   const modules = listedDefinitions(options)
   if (modules.length > 0 && deployment === undefined) refuseHostInRelease()
   const { timeout, taskLivenessTimeout, shutdownGracePeriod } = options
+  const queueKeysSinceMs = readQueueKeysSinceMs()
   const logger = loggerOf(options)
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls, deployment?.advertisedHost)
   const httpAddress = gatewayAddress(options, hasTls)
@@ -334,6 +335,7 @@ export async function startApp(
     generation: deployment?.generation,
     deploy: deployment?.deploy,
     checksReplay: process.env.HOLDFAST_CHECK_REPLAY === '1',
+    queueKeysSinceMs,
     handsOverAtOnce: deployment?.isDevelopment,
     hostName: deployment?.hostName,
     assignment: deployment?.assignment,
@@ -469,4 +471,14 @@ function watchdogOptions(
   // Leave time to record the failure before other hosts give up on this one, and run the same task themselves.
   const handlerLimitMs = Math.ceil((workerTimeouts(options).livenessMs * 2) / 3)
   return { app: name, entityTypes, cluster: { ...credentials, endpoints: addresses() }, limitMs, handlerLimitMs }
+}
+
+function readQueueKeysSinceMs(): number | undefined {
+  const text = process.env.HOLDFAST_QUEUE_KEYS_SINCE
+  if (!text) return undefined
+  try {
+    return Temporal.Instant.from(text).epochMilliseconds
+  } catch {
+    throw invalidArgument('HOLDFAST_QUEUE_KEYS_SINCE', text, 'a time such as 2027-01-31T12:00:00Z')
+  }
 }

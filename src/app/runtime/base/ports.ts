@@ -152,6 +152,8 @@ export interface AppPorts {
    * resume or end, and their runs stop for repair at the first fault instead of retrying.
    */
   readonly checksReplay?: boolean | undefined
+  /** A starting host need not keep the queue keys of the runs that began before this time. See queue-check.ts. */
+  readonly queueKeysSinceMs?: number | undefined
   /** Set under `holdfast dev`, where pauses between the handovers of shards would keep old code answering after a save. */
   readonly handsOverAtOnce?: boolean | undefined
   /** Undefined on a self-managed host. */

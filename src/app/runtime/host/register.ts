@@ -38,11 +38,11 @@ import type { AppPorts } from '../base/ports.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
 import { expectSameOrigin, writeOrigins } from '../storage/consumers/source.js'
 import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
-import { expectMigratedFields, type MigrationCheckPorts } from './migration-check.js'
-import { expectSameQueues } from './queue-check.js'
+import { expectMigratedFields } from './migration-check.js'
+import { expectSameQueues, type QueueCheckPorts } from './queue-check.js'
 import { ensureSalt, withSalt } from './salt.js'
 
-type RegistrationPorts = Pick<AppPorts, 'db' | 'logger' | 'random' | 'generation'> & MigrationCheckPorts
+type RegistrationPorts = Pick<AppPorts, 'db' | 'logger' | 'random' | 'generation'> & QueueCheckPorts
 
 /**
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,

@@ -159,9 +159,16 @@ export class SimHost implements SimulatedHost {
       const emptied = Object.fromEntries(Object.keys(DEFINITION_OPTION_TYPES).map((list) => [list, []]))
       this.options = { ...this.options, ...emptied, ...changed }
     }
-    const { limits: _, generation, deploy, assign, checkReplay = true, ...options } = this.options
+    const { limits: _, generation, deploy, assign, queueKeysSinceMs, checkReplay = true, ...options } = this.options
     const spawned = this.#spawn()
-    const ports = { ...spawned, generation, deploy, assignment: assign?.(spawned), checksReplay: checkReplay }
+    const ports = {
+      ...spawned,
+      generation,
+      deploy,
+      assignment: assign?.(spawned),
+      queueKeysSinceMs,
+      checksReplay: checkReplay,
+    }
     const { process } = this
     const open = async () => {
       const isAlive = () => process.isAlive

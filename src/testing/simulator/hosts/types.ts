@@ -28,6 +28,11 @@ export interface SimulatedAppOptions extends AppOptions {
    */
   readonly deploy?: AppPorts['deploy']
   /**
+   * Stands for `HOLDFAST_QUEUE_KEYS_SINCE`.
+   * @internal
+   */
+  readonly queueKeysSinceMs?: number | undefined
+  /**
    * Creates the assignment of such a host, for each of its processes.
    * @internal
    */

@@ -2,8 +2,9 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { graph, limit, type Workflow, type WorkflowOptions, workflow } from '../../../../src/app/index.js'
+import { rollback, updateEnv } from '../../../../src/platform/deploy/operations.js'
 import { SETTINGS } from '../../../sim/serverless/model.js'
-import { withRunner } from '../../../sim/serverless/platform.js'
+import { type Platform, withRunner } from '../../../sim/serverless/platform.js'
 import { errorOf, scenario, setAppFormat } from '../entities/fixtures.js'
 import { inOrder, KINDS, type Kind, range } from './ordered-fixtures.js'
 
@@ -98,7 +99,88 @@ describe.each(KINDS)('with %s', (kind) => {
       expect(await run.describe()).toMatchObject({ status: 'completed' })
     }))
 
+  describe('after old and new code have both stored their keys', () => {
+    const after = keyedBy(kind, byLowerCase)
+
+    it('a host is refused with either, and starts with the variable that the error names', () =>
+      scenario({ modules: [before] }, async ({ app, cluster, hosts }) => {
+        await cluster.host({ name: 'test', modules: [after] })
+        // With the option `queue`, a start fails if one host has made its id, and the other gets it.
+        await Promise.allSettled(range(0, 30).map((n) => app.start('a', { user: `User-${n}` })))
+        await hosts[0]!.close()
+        expect(await errorOf(cluster.host({ name: 'test', modules: [before] }))).toMatch(REFUSED)
+        const refusal = await errorOf(cluster.host({ name: 'test', modules: [after] }))
+        expect(refusal).toMatch(REFUSED)
+
+        const queueKeysSinceMs = Date.parse(/HOLDFAST_QUEUE_KEYS_SINCE=(\S+Z)/.exec(refusal)![1]!)
+        const start = (flow: object) => errorOf(cluster.host({ name: 'test', modules: [flow], queueKeysSinceMs }))
+        expect(await start(after)).toMatch(ACCEPTED)
+        await cluster.clock.sleep('1s')
+        await app.start(after, EVENT)
+        expect(await start(before)).toMatch(REFUSED)
+      }))
+
+    /** The second release passes the check, as if the first one's run had begun a moment later. */
+    async function storeBothKeys(platform: Platform) {
+      await platform.deploy({ settings: SETTINGS, load: () => [before] })
+      const app = await platform.addCaller()
+      await app.start('a', { user: 'Bob' })
+      let keyOf = byUser
+      await platform.deploy({ settings: SETTINGS, load: () => [keyedBy(kind, (event) => keyOf(event))] })
+      keyOf = byLowerCase
+      return app.start('a', EVENT)
+    }
+
+    it.each<[string, (platform: Platform) => Promise<unknown>]>([
+      ['a change of a variable', (platform) => updateEnv(platform.context(), { A: { value: '1' } })],
+      ['a rollback', (platform) => rollback(platform.context())],
+      [
+        'a refused deploy',
+        async (platform) => {
+          const deploy = platform.deploy({ settings: SETTINGS, load: () => [keyedBy(kind, () => 'all')] })
+          expect(await errorOf(deploy)).toMatch(/of a has changed/)
+        },
+      ],
+    ])('a deployed app still wakes after %s', (_, change) =>
+      withRunner(async (platform) => {
+        const run = await storeBothKeys(platform)
+        await change(platform)
+        await platform.untilAsleep(600_000)
+        await run.signal('go')
+        await run.result()
+      }),
+    )
+  })
+
+  it('a variable may not change the keys of a deployed app', () =>
+    withRunner(async (platform) => {
+      let keyOf = byUser
+      await platform.deploy({ settings: SETTINGS, load: () => [keyedBy(kind, keyOf)] })
+      await (await platform.addCaller()).start('a', EVENT)
+      keyOf = byLowerCase
+      expect(await errorOf(updateEnv(platform.context(), { A: { value: '1' } }))).toMatch(/of a has changed/)
+    }))
+
   if (kind === 'the option queue') return
+
+  it('a run that has a random key, because it needs no order, does not keep its own code from starting', () => {
+    let serial = 0
+    const flow = keyedBy(kind, () => `anonymous-${serial++}`)
+    return scenario({ modules: [flow] }, async ({ app, cluster }) => {
+      await app.start(flow, EVENT)
+      expect(await errorOf(cluster.host({ name: 'test', modules: [flow] }))).toMatch(ACCEPTED)
+    })
+  })
+
+  it('a key that has changed before the upgrade was finalized does not keep a host from starting after it', () =>
+    scenario({ modules: [before] }, async ({ app, cluster }) => {
+      const start = () => errorOf(cluster.host({ name: 'test', modules: [keyedBy(kind, byLowerCase)] }))
+      await setAppFormat(cluster, 9)
+      await app.start(before, EVENT)
+      expect(await start()).toMatch(ACCEPTED)
+      await setAppFormat(cluster, 10)
+      expect(await start()).toMatch(ACCEPTED)
+    }))
 
   it.each([
     ['renames the limit', limit('renamed', { concurrency: 1, perKey: true, ordered: true }).key('Ann'), REFUSED],
