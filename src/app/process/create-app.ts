@@ -23,7 +23,7 @@ import { listenOnPort, type PortRange } from '../../common/process/port-range.js
 import { gatewayAddress, HttpGateway } from '../http/gateway.js'
 import { GatewayGuard } from '../http/guard.js'
 import { createHandler, type HttpHandler } from '../http/handler.js'
-import { expectServableLists } from '../http/lists/fields.js'
+import { checkListsBeforeStart, expectServableLists, impliedFieldsOf } from '../http/lists/fields.js'
 import { HANDLER_OPTION_TYPES, HTTP_OPTION_TYPES, type HttpHandlerOptions, type HttpOptions } from '../http/options.js'
 import { HttpService } from '../http/service.js'
 import type { App, AppOptions } from '../model/app-types.js'
@@ -41,6 +41,7 @@ import {
   healthOf,
   openApp,
   pauseFollowerOf,
+  registryOf,
   stopHostingOf,
   workerTimeouts,
 } from '../runtime/host/app.js'
@@ -288,6 +289,8 @@ export async function startApp(
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls, deployment?.advertisedHost)
   const httpAddress = gatewayAddress(options, hasTls)
   const metricsAddress = resolveMetricsAddress(options, hasTls)
+  // A deployed release has been checked by its deploy.
+  if (deployment === undefined) await checkListsBeforeStart(db, options.name, options.expose)
   const tracer = options.tracing ? await openTracer(options.name, logger) : undefined
   const monitoring = metricsAddress && (await loadMonitoring())
   // A deployed app is a host even if it has only routes.
@@ -379,7 +382,7 @@ export async function startApp(
     expectOptions(handlerOptions, HANDLER_OPTION_TYPES)
     const service = new HttpService(httpDeps, handlerOptions)
     httpServices.push(service)
-    expectServableLists(app, handlerOptions.expose)
+    expectServableLists(registryOf(app), impliedFieldsOf(handlerOptions.expose))
     return createHandler(service)
   }
   const closeApp = app.close.bind(app)
@@ -401,7 +404,6 @@ export async function startApp(
     if (app.host === null) await httpDeps.pause.refresh()
     const gateway = httpAddress && new HttpGateway({ ...httpDeps, guard, proxyKey: deployment?.proxyKey }, options)
     if (gateway !== null) httpServices.push(gateway)
-    expectServableLists(app, options.expose)
     const httpPorts = deployment?.ports ?? httpAddress?.port ?? 0
     const url = gateway && (await listenOnPort(httpPorts, (port) => gateway.listen({ ...httpAddress!, port })))
     probes.onStarted(healthOf(app))

@@ -52,6 +52,17 @@ it('loads a release with its packages and NODE_OPTIONS, and warns of a task that
   })
 })
 
+it('reports the lists that do not name their fields, for the deploy to check', async () => {
+  const source = await sourceOf(`import { defineApp, entity, exposeList } from 'holdfast/app'
+    const model = { initialState: () => ({ team: '' }), events: {}, indexes: { byTeam: { on: ['team'] } } }
+    export const User = entity('user', model, { createdBy: 'any', commands: {} })
+    const list = (options) => exposeList(User, 'byTeam', { prefix: [], authorize: 'everybody', ...options })
+    export default defineApp({ expose: [list({ name: 'all' }), list({ name: 'named', fields: ['team'] })] })`)
+  expect(await setUp().processes.inspect(source)).toMatchObject({
+    manifest: { lists: [{ type: 'user', index: 'byTeam', list: 'all', fields: ['team'] }] },
+  })
+})
+
 it.each([
   [{ loadMs: 200 }, 'did not finish loading within 0.2 s; move slow top-level code'],
   [{ heartbeatMs: 1_000 }, 'did not respond for 1 s and was killed'],

@@ -2,6 +2,7 @@ import { messageOf } from '../../../src/app/model/entity/calls/outcome.js'
 import { onlyTasks } from '../../../src/app/model/workflow/api/task.js'
 import type { ScalingSettings } from '../../../src/app/process/define-app.js'
 import { retryTransient } from '../../../src/app/runtime/base/timing.js'
+import type { ShownFields } from '../../../src/app/runtime/host/list-check.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import type { Holdfast } from '../../../src/client/types.js'
 import { deployOfHost, PlanFollower } from '../../../src/platform/deploy/assignment.js'
@@ -44,6 +45,7 @@ export interface Program {
   readonly settings: ScalingSettings
   /** How long its `migrate` hook takes, if it has one. */
   readonly migrateMs?: number
+  readonly lists?: readonly ShownFields[]
   load(runtime: Runtime): object[]
 }
 
@@ -133,10 +135,10 @@ export class Machine implements Processes {
     isWanted: () => boolean,
     { mayMigrate, replays }: InspectOptions,
   ): Promise<ManifestRow> {
-    const { load, settings, migrateMs } = await this.world.programOf(source)
+    const { load, settings, migrateMs, lists = [] } = await this.world.programOf(source)
     try {
       const modules = load({ ...source, sleep: async () => {} })
-      const manifest = manifestOf(modules, settings)
+      const manifest = { ...manifestOf(modules, settings), lists }
       const context = { db: this.#db, clock: this.process.clock, app: source.app }
       const replayed = replays && hasFunctions(modules) && { replay: await replayOpenRuns(context, modules, replays) }
       if (migrateMs === undefined) return { manifest, ...replayed }

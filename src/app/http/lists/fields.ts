@@ -1,10 +1,16 @@
-/** A list serves all fields of its index. So a field that is added to the index must not reach browsers unasked. */
+/** Checks which fields the lists of a server show. The rule is in list-check.ts, which deploys use too. */
+import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { FORMAT_OF_0_9 } from '../../../common/base/library.js'
 import type { App } from '../../model/app-types.js'
-import { withFirstFields } from '../../model/entity/indexes/catalog.js'
 import { fieldsOf } from '../../model/entity/indexes/definition.js'
 import { registryOf } from '../../runtime/host/app.js'
+import {
+  describeAddedField,
+  gainedFieldProblem,
+  type RegisteredIndexes,
+  type ShownFields,
+} from '../../runtime/host/list-check.js'
+import { readRegistry } from '../../runtime/routing/registry.js'
 import type { Exposure } from '../expose.js'
 import { isListExposure, type ListDefinition } from './definition.js'
 
@@ -17,32 +23,41 @@ export function expectFields(list: ListDefinition): void {
     const problem = `the list ${name} names the field ${unknown}, which the index ${index.name} does not have`
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; its fields are ${fieldsOf(index).join(', ')}`)
   }
-  const problem = describeAddedField(list, fields)
+  const problem = describeAddedField(shownFieldsOf(list), fields)
   if (problem !== null) throw new HoldfastError('INVALID_ARGUMENT', problem)
 }
 
-/** Returns why a list must not be served, or null. Without `fields`, it may serve those that its index had at first. */
+/** Returns why a list must not be served, or null. */
 export function whyNotServed(app: App, list: ListDefinition): string | null {
-  const { format, indexes } = registryOf(app)
-  const catalog = indexes.get(list.definition.type)
-  if (list.fields !== undefined || list.collection !== undefined || catalog === undefined || format < FORMAT_OF_0_9)
-    return null
-  const first = withFirstFields(catalog).firstFields?.find(({ name }) => name === list.index.name)
-  return first === undefined ? null : describeAddedField(list, first.fields)
+  return hasImpliedFields(list) ? gainedFieldProblem(registryOf(app), shownFieldsOf(list)) : null
 }
 
-/** Keeps a server from starting, and so fails its deploy, while the previous release still serves the lists. */
-export function expectServableLists(app: App, exposures: readonly Exposure[] = []): void {
-  for (const { list } of exposures.filter(isListExposure)) {
-    const problem = whyNotServed(app, list)
+/** Describes the lists that show whatever fields their index has. */
+export function impliedFieldsOf(exposures: readonly Exposure[] = []): ShownFields[] {
+  const lists = exposures.filter(isListExposure).map(({ list }) => list)
+  return lists.filter(hasImpliedFields).map(shownFieldsOf)
+}
+
+/** @throws HoldfastError `FAILED_PRECONDITION` if a list's index has gained a field. */
+export function expectServableLists(registry: RegisteredIndexes, lists: readonly ShownFields[]): void {
+  for (const list of lists) {
+    const problem = gainedFieldProblem(registry, list)
     if (problem !== null) throw new HoldfastError('FAILED_PRECONDITION', problem)
   }
 }
 
-function describeAddedField({ definition, index, name }: ListDefinition, allowed: readonly string[]): string | null {
-  const added = fieldsOf(index).find((field) => !allowed.includes(field))
-  if (added === undefined) return null
-  const problem = `the list ${name} of ${definition.type} would show clients the field ${added}, which the index ${index.name} has gained`
-  const all = fieldsOf(index).map((field) => `'${field}'`)
-  return `${problem}; if they may see it, pass fields: [${all.join(', ')}] to exposeList, and otherwise put it in another index`
+/** Checks the lists before their process hosts anything. Afterwards, a raised `version` would keep the earlier code from returning. */
+export async function checkListsBeforeStart(db: Holdfast, app: string, exposures?: readonly Exposure[]): Promise<void> {
+  const lists = impliedFieldsOf(exposures)
+  if (lists.length === 0) return
+  const { format, indexes } = await readRegistry(db, app)
+  expectServableLists({ format: format.number, indexes }, lists)
+}
+
+function hasImpliedFields({ fields, collection }: ListDefinition): boolean {
+  return fields === undefined && collection === undefined
+}
+
+function shownFieldsOf({ definition, index, name }: ListDefinition): ShownFields {
+  return { type: definition.type, index: index.name, list: name, fields: fieldsOf(index) }
 }

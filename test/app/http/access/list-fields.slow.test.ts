@@ -1,10 +1,14 @@
 // A field that is added to an index for the app's own use must not reach browsers through the index's list.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createHandler } from '../../../../src/app/http/handler.js'
+import { impliedFieldsOf } from '../../../../src/app/http/lists/fields.js'
 import { entity, exposeList } from '../../../../src/app/index.js'
+import { readRegistry } from '../../../../src/app/runtime/routing/registry.js'
 import type { Client } from '../../../../src/browser/index.js'
 import { FORMAT_OF_0_9 } from '../../../../src/common/base/library.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
+import { SETTINGS } from '../../../sim/serverless/model.js'
+import { withRunner } from '../../../sim/serverless/platform.js'
 import { scenario, setAppFormat } from '../../runtime/entities/fixtures.js'
 import { openApp, STREAM } from '../fixtures.js'
 import { SocketWorld } from '../socket/fixtures.js'
@@ -20,10 +24,16 @@ const FIRST: Index = { on: ['team'], include: ['name'] }
 const WITH_EMAIL: Index = { on: ['team'], include: ['name', 'email'] }
 const ADVICE = "pass fields: ['team', 'email', 'name'] to exposeList"
 
-function releaseOf(byTeam: Index, fields?: readonly Field[]) {
+function releaseOf(byTeam: Index, fields?: readonly Field[], version = 1) {
   const User = entity(
     'user',
-    { shards: 1, initialState: () => ({ team: 'a', name: 'Ann', email: 'secret' }), events: {}, indexes: { byTeam } },
+    {
+      shards: 1,
+      version,
+      initialState: () => ({ team: 'a', name: 'Ann', email: 'secret' }),
+      events: {},
+      indexes: { byTeam },
+    },
     { createdBy: ['join'], commands: { join() {} } },
   )
   const list = exposeList(User, 'byTeam', { prefix: [], authorize: 'everybody', ...(fields && { fields }) })
@@ -121,6 +131,22 @@ it.each<[readonly Field[], string]>([
   expect(() => releaseOf(FIRST, fields)).toThrow(message)
 })
 
+it('a deploy is refused before it has raised a version, and passes once the list names its fields', () =>
+  withRunner(async (platform) => {
+    const deploy = ({ modules, expose }: ReturnType<typeof releaseOf>) =>
+      platform.deploy(
+        { settings: SETTINGS, load: () => modules, lists: impliedFieldsOf(expose) },
+        { raiseVersion: true },
+      )
+    await deploy(releaseOf(FIRST))
+    await (await platform.addCaller()).entity('user', 'ann').join!()
+    const refusal = await deploy(releaseOf(WITH_EMAIL, undefined, 2)).catch(String)
+    expect(refusal).toContain('was not activated')
+    expect(refusal).toContain(ADVICE)
+    await deploy(releaseOf({ on: ['name', 'team'] }))
+    await deploy(releaseOf(WITH_EMAIL, ['team', 'name', 'email'], 2))
+  }))
+
 describe('a server whose list would show an added field', () => {
   let cluster: LocalCluster
   beforeAll(async () => {
@@ -129,8 +155,11 @@ describe('a server whose list would show an added field', () => {
   })
   afterAll(() => cluster.stop())
 
-  it('does not start as a gateway', async () => {
-    await expect(openApp(cluster, { ...releaseOf(WITH_EMAIL), http: '127.0.0.1:0' })).rejects.toThrow(ADVICE)
+  it('does not start as a gateway, and lets the earlier version return', async () => {
+    await expect(openApp(cluster, { ...releaseOf(WITH_EMAIL, undefined, 2), http: '127.0.0.1:0' })).rejects.toThrow(
+      ADVICE,
+    )
+    expect((await readRegistry(cluster.db, 'shop')).entityTypes.get('user')).toMatchObject({ schemaVersion: 1 })
   })
 
   it('gets no handler', async () => {

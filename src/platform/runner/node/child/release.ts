@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
+import { impliedFieldsOf } from '../../../../app/http/lists/fields.js'
 import { checkHttpOptions } from '../../../../app/http/service.js'
 import { messageOf } from '../../../../app/model/entity/calls/outcome.js'
 import { definitionOf, definitionsIn, isRunnable } from '../../../../app/model/entity/definition.js'
@@ -121,7 +122,11 @@ export async function inspectRelease(
     warnings.push('the exported function migrate was not run; to run it, add export default defineApp({ migrate })')
   const refusesVisitors = user !== null || isUnderDevRunner()
   if (refusesVisitors && http.expose?.length && http.authenticate === undefined) warnings.push(NO_VISITORS)
-  const manifest = { ...manifestOf(definitions, settings, warnings, availableParallelism()), hasHttp: hasHttp(release) }
+  const manifest = {
+    ...manifestOf(definitions, settings, warnings, availableParallelism()),
+    hasHttp: hasHttp(release),
+    lists: impliedFieldsOf(http.expose),
+  }
   if (!mayMigrate) {
     const loaded: LoadedRelease = migrate === undefined ? { manifest } : { manifest, needsMigration: true }
     if (replays === undefined || !hasFunctions(definitions)) return { ...loaded, isUnused: migrate === undefined }
