@@ -9,7 +9,7 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import { packageRoot, packageVersion } from '../../src/common/process/package.js'
 import { serverRoot } from '../../src/common/process/server-package.js'
 
-const VENDOR = 'vendor'
+export const VENDOR = 'vendor'
 
 /** The entries of both packages in a package.json. */
 export interface HoldfastPackages {

@@ -4,7 +4,7 @@ import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { serverRoot } from '../../src/common/process/server-package.js'
 import { agentsFile } from './agents.js'
-import { type HoldfastPackages, providePackages } from './packages.js'
+import { type HoldfastPackages, providePackages, VENDOR } from './packages.js'
 import { DEV_DEPENDENCIES, GITIGNORE, isTemplateEntry, projectReadme, type Template, TSCONFIG } from './templates.js'
 
 /** The names that both npm and `holdfast deploy` accept. */
@@ -71,8 +71,8 @@ function writeFiles(path: string, template: Template, packages: HoldfastPackages
   writeFileSync(join(path, 'package.json'), formatJson(manifest))
   if (!existsSync(join(path, 'tsconfig.json'))) writeFileSync(join(path, 'tsconfig.json'), formatJson(TSCONFIG))
   writeFileSync(join(path, '.gitignore'), [...GITIGNORE, ...template.generated, ''].join('\n'))
-  if (template.deployed !== undefined)
-    writeFileSync(join(path, '.holdfastignore'), template.deployed.map((pattern) => `!${pattern}\n`).join(''))
+  const deployed = (template.deployed ?? []).map((pattern) => `!${pattern}`)
+  writeFileSync(join(path, '.holdfastignore'), [`/${VENDOR}/holdfast-*.tgz`, ...deployed, ''].join('\n'))
   writeFileSync(join(path, 'README.md'), projectReadme(read('README.md')))
   writeFileSync(join(path, 'AGENTS.md'), agentsFile(template))
 }

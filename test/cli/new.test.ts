@@ -47,6 +47,10 @@ describe.each(Object.entries(TEMPLATES))('a project from the template %s', (name
     expect(read('.gitignore')).toContain('.holdfast/')
   })
 
+  it('leaves the tarballs of Holdfast out of its releases', () => {
+    expect(read('.holdfastignore')).toContain('/vendor/holdfast-*.tgz')
+  })
+
   it('has the name of its example', () => {
     expect(template.folder).toBe(`examples/${name}`)
   })
