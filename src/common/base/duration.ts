@@ -42,7 +42,11 @@ export function durationMs(name: string, value: unknown, rules: DurationRules = 
   expectNoCalendarUnits(name, value, rules)
   const bounds = `from ${formatDuration(minMs)} to ${maxMs === DURATION_MS_MAX ? '100 years' : formatDuration(maxMs)}`
   const example = formatDuration(Math.min(Math.max(EXAMPLE_MS, minMs), maxMs))
-  throw invalidArgument(name, value, `a duration ${bounds}, in milliseconds or as a string such as '${example}'`)
+  throw invalidArgument(
+    name,
+    value,
+    `a duration ${bounds}, in milliseconds, as a string such as '${example}', or as a Temporal.Duration`,
+  )
 }
 
 /** Like {@link durationMs}, but a string or a `Temporal.Duration` may be negative. Callers differ in how they treat numbers. */
@@ -57,7 +61,7 @@ export function expectNoCalendarUnits(name: string, value: unknown, { takesDate 
   if (!isTemporalDuration(value) || !Number.isNaN(parseDuration(value))) return
   const problem = 'a duration without years, months or weeks, whose length depends on the calendar'
   const orDeadline = takesDate ? ', or pass a deadline, such as zonedDateTime.add(duration).toInstant()' : ''
-  throw invalidArgument(name, value, `${problem}; write it in days, such as { days: 7 }${orDeadline}`)
+  throw invalidArgument(name, value, `${problem}; write it in days, such as '7d'${orDeadline}`)
 }
 
 /** Whether a value that was given as a duration is a number too large to be one. */
