@@ -8,4 +8,4 @@ edits:
     text: |-
       rangeVersion < PREPARE_BOUND_RANGE_VERSION
     replacement: |-
-      rangeVersion <= PREPARE_BOUND_RANGE_VERSION
+      rangeVersion < Infinity

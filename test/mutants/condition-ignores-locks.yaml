@@ -2,7 +2,7 @@ breaks: a condition conflicts with write locks
 standsFor: a check that passes on a value that a commit has replaced
 killedBy:
   test: test/store/replicas/transactions
-  title: apply does not judge the condition 'absent' on a locked key
+  title: apply does not judge the condition absent on a locked key
 edits:
   - file: src/store/kv/transactions/footprint.ts
     text: |-

@@ -2,7 +2,7 @@ breaks: apply checks locks before conditions
 standsFor: a replay that remembers another outcome
 killedBy:
   test: test/store/replicas/transactions
-  title: apply does not judge the condition 'version' on a locked key
+  title: apply does not judge the condition version on a locked key
 edits:
   - file: src/store/kv/transactions/two-phase.ts
     text: |-

@@ -2,7 +2,7 @@ breaks: a voter compares logs by last term first, and only then by length (thesi
 standsFor: a leader that is elected for its long log but lacks committed entries
 killedBy:
   test: test/store/raft/election
-  title: "3.6.1: a candidate with 'an older last term' gets the vote: false"
+  title: '3.6.1: a candidate with an older last term gets the vote: false'
 edits:
   - file: src/store/raft/election.ts
     text: |-

@@ -2,7 +2,7 @@ breaks: work that waits for one limit gives way on its others
 standsFor: a shared rate that is idle behind slow exports
 killedBy:
   test: test/app/runtime/limits/together
-  title: "does not wait for them: a 'fn' under 'renderer' behind 30"
+  title: 'does not wait for them: a fn under renderer behind 30'
 edits:
   - file: src/app/model/workflow/state/give-way.ts
     text: |-
