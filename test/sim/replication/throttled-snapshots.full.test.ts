@@ -51,6 +51,8 @@ describe('under load, with a throttle of 20 kB/s, ranges of 200 kB move to a new
     await withPlacementFixture({ ranges: 2, nodes: 3, limits }, async ({ db, cluster, join, move, replica, sleep }) => {
       await db.cluster.configure({ paused: true })
       await join()
+      // A real node answers a keepalive when it next runs. A simulated one misses it if it is paused at that moment.
+      if (overloaded !== undefined) cluster.node(overloaded).answersKeepalive = () => true
       const leaders = [1, 2].slice(0, ranges)
       for (const leader of leaders) {
         await db.cluster.transferLeader({ range: (1 + leader) as RangeId, to: leader as NodeId })
