@@ -2,7 +2,7 @@ breaks: ctx.nonCancellable protects its steps from the races around it
 standsFor: the loser of a race that never releases what it holds
 killedBy:
   simulation: functions
-  seed: 3
+  seed: 8
 edits:
   - file: src/app/runtime/worker/functions/scopes.ts
     text: |-

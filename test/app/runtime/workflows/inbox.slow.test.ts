@@ -93,7 +93,7 @@ describe('signals', () => {
       },
     ))
 
-  it('are delivered before a later timeout also if they are updates, which take a turn each', () =>
+  it.each([9, 10])('are delivered before a later timeout also if they are updates, in format %d', (format) =>
     withProgram(
       async (ctx) => {
         await ctx.sleep('busy', '2s')
@@ -106,7 +106,9 @@ describe('signals', () => {
         await Promise.all([1, 2, 3, 4, 5].map(() => run.update('vote', undefined)))
         expect(await run.result()).toBe(true)
       },
-    ))
+      { format },
+    ),
+  )
 
   it('without data do not look like a timeout', () =>
     withProgram(

@@ -1,4 +1,5 @@
 import { type Run, task, type WorkflowContext, type WorkflowOptions, workflow } from '../../../../src/app/index.js'
+import { setAppFormat } from '../entities/fixtures.js'
 import { type Scenario, Wallet, withHost } from './fixtures.js'
 
 /** A workflow under test. Its steps add to `effects`, and can take virtual time with `pause`. */
@@ -22,13 +23,14 @@ export const blocks = task(
 export function withProgram(
   program: Program,
   body: (fixture: Scenario & World & { run: Run }) => Promise<void>,
-  options: WorkflowOptions = {},
+  { format, ...options }: WorkflowOptions & { format?: number } = {},
 ): Promise<void> {
   let world: World
   const main = workflow('main', { shards: 1, ...options }, (ctx) => program(ctx, world))
   return withHost([main, note, forever, blocks, Wallet], async (scenario) => {
     effects = []
     world = { effects, pause: (duration) => scenario.cluster.clock.sleep(duration) }
+    if (format !== undefined) await setAppFormat(scenario.cluster, format)
     const run = await scenario.app.start(main, null)
     await world.pause(1_000)
     await body({ ...scenario, ...world, run })
