@@ -8,4 +8,4 @@ edits:
     text: |-
       if (step.spec.limits !== undefined) setStatus(step, 'waiting', at)
     replacement: |-
-      void at
+      if (step.spec.limits !== undefined) void at
