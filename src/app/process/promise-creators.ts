@@ -1,6 +1,7 @@
 /** Remembers which handler has made a promise, which Node.js does not tell when it reports an unhandled rejection. */
 import type { AsyncLocalStorage } from 'node:async_hooks'
-import { promiseHooks } from 'node:v8'
+// Deno has `promiseHooks` only in the default export.
+import v8 from 'node:v8'
 import { processWide } from '../../common/base/process-wide.js'
 import type { HandlerScope } from '../runtime/base/ports.js'
 import { sharedSwitch } from '../runtime/base/shared-switch.js'
@@ -33,7 +34,7 @@ const SharedStamp = processWide('promiseStamp', Stamp)
 /** Returns a function that starts to stamp new promises with the current scope, and whose result stops that. */
 export function promiseStamper(scopes: AsyncLocalStorage<HandlerScope>): () => () => void {
   return sharedSwitch('promiseStampHook', () => {
-    const stop = promiseHooks.onInit((promise) => {
+    const stop = v8.promiseHooks.onInit((promise) => {
       const scope = scopes.getStore()
       if (scope !== undefined) void new SharedStamp(promise, scope)
     })

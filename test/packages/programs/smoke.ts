@@ -2,7 +2,7 @@
 import { argv } from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Duration } from 'holdfast'
-import { consumer, createApp, entity, expose, fn, graph, task } from 'holdfast/app'
+import { consumer, createApp, entity, expose, fn, graph, task, workflow } from 'holdfast/app'
 import { table } from 'holdfast/tables'
 import { square } from './isolated.js'
 
@@ -50,6 +50,7 @@ async function tables() {
 async function apps() {
   const double = task('double', (_, n: number) => 2 * n)
   const order = graph('order', { shards: 2 }, (w, n: number) => w.run(double, n))
+  const seven = workflow('seven', { shards: 2 }, (ctx, n: number) => ctx.step('multiply', () => 7 * n))
   const mirror = consumer('mirror', { source: Counter }, (batch, ctx) => {
     for (const { events } of batch) for (const [, by] of events) ctx.send(Mirror, 'm').note(by)
   })
@@ -58,13 +59,13 @@ async function apps() {
     { shards: 2, initialState: () => ({ sum: 0 }), events: { noted: (state, by: number) => (state.sum += by) } },
     { commands: { note: (ctx, by: number) => ctx.emit('noted', by) }, views: { sum: (state) => state.sum } },
   )
-  const host = await createApp(db, { name, modules: [Counter, Mirror, order, double, mirror] })
+  const host = await createApp(db, { name, modules: [Counter, Mirror, order, double, seven, mirror] })
   // This app hosts nothing, so its calls reach the host over the network.
   const caller = await createApp(db, { name, timeout: '1m' })
   await caller.entity(Counter, 'a').add(1)
   await sleep(IDLE_MS)
   const count = await caller.entity(Counter, 'a').add(2)
-  const result = await (await caller.start(order, 21)).result()
+  const result = await (await caller.start(order, await caller.invoke(seven, 3))).result()
   while ((await caller.entity(Mirror, 'm').query('sum')) !== count) await sleep(50)
   await caller.close()
   await host.close()

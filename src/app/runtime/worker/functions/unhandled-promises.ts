@@ -5,7 +5,8 @@
  * It uses V8's promise hooks during turns. A promise has a handler once it is the parent of another, because `then`,
  * `await` and the combinators all derive one.
  */
-import { promiseHooks } from 'node:v8'
+// Deno has `promiseHooks` only in the default export.
+import v8 from 'node:v8'
 import { sharedSwitch } from '../../base/shared-switch.js'
 import { currentTurn } from './globals.js'
 import { isCancellation } from './handlers.js'
@@ -121,7 +122,7 @@ export class UnhandledPromises implements PromiseWatcher {
 }
 
 const holdHooks = sharedSwitch('turnPromiseHooks', () => {
-  const stop = promiseHooks.createHook({
+  const stop = v8.promiseHooks.createHook({
     init: (promise, parent) => currentTurn()?.promises?.onInit(promise, parent),
     settled: (promise) => currentTurn()?.promises?.onSettled(promise),
     before: () => currentTurn()?.promises?.onMicrotask(),
