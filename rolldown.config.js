@@ -10,6 +10,8 @@ export default {
   // Packages stay external, except for the helpers that the bundler itself imports, which are not installed.
   external: (id) => !/^([./]|@oxc-project\/runtime\/)/.test(id),
   platform: 'node',
+  // Users' tools parse the packages again, and SWC under Jest refuses `using` by default.
+  transform: { target: 'es2025' },
   output: {
     dir: 'dist/holdfast',
     chunkFileNames: '[name].js',

@@ -78,12 +78,19 @@ export class SdkBundle {
   }
 
   /** Returns the text of each file by its path. Call it after the server has been bundled. */
-  async generate(external) {
+  async generate({ external, transform }) {
     const input = {}
     for (const module of [...Object.values(SDK.exports), ...SDK.programs]) input[`dist/${module}`] = `${module}.ts`
     for (const barrel of [...this.#barrels.keys()].sort()) input[`dist/${barrel}`] = VIRTUAL + barrel
     // The platform `node` would add `createRequire` to chunks that pages load too.
-    const bundle = await rolldown({ cwd: this.#root, input, external, platform: 'neutral', plugins: [this.#plugin()] })
+    const bundle = await rolldown({
+      cwd: this.#root,
+      input,
+      external,
+      transform,
+      platform: 'neutral',
+      plugins: [this.#plugin()],
+    })
     const { output } = await bundle.generate({
       dir: this.#root,
       chunkFileNames: ({ moduleIds }) => `dist/src/chunks/${this.#mainFolderOf(moduleIds)}.js`,

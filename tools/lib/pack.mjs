@@ -29,7 +29,7 @@ export async function pack(root, destination, fields = {}) {
   const sdk = new SdkBundle(root, sdkCode)
   const serverCode = await bundleServer(root, { cli, sdk, shared: sharedModules(sdkCode) })
   const serverFiles = new Map([...serverCode, ...declarationFiles(serverTypes, sdkTypes)])
-  const sdkFiles = new Map([...(await sdk.generate(cli.external)), ...declarationFiles(sdkTypes, new Map())])
+  const sdkFiles = new Map([...(await sdk.generate(cli)), ...declarationFiles(sdkTypes, new Map())])
 
   mkdirSync(destination, { recursive: true })
   return [
@@ -113,8 +113,8 @@ async function bundleServer(root, { cli, sdk, shared }) {
     },
     load: (id) => (id.startsWith(SHARED) ? sdk.share(id.slice(SHARED.length)) : null),
   }
-  const { external, platform } = cli
-  const bundle = await rolldown({ cwd: root, input, external, platform, plugins: [importFromSdk] })
+  const { external, platform, transform } = cli
+  const bundle = await rolldown({ cwd: root, input, external, platform, transform, plugins: [importFromSdk] })
   const { output } = await bundle.generate({ chunkFileNames: `${cli.output.dir}/[name].js`, comments: false })
   await bundle.close()
   return output.map(({ fileName, code }) => [fileName, code])
