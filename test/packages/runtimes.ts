@@ -64,6 +64,11 @@ export function runtimesSuite(tested: readonly Runtime[]): void {
       await expect(smoke(`${part} ${name}-${part}`)).rejects.toMatchObject({ stderr: expect.stringContaining(message) })
     })
 
+    it.concurrent(name === 'bun' ? 'refuses to host a workflow function' : 'hosts a workflow function', async () => {
+      const outcome = await smoke(`functions ${name}-functions`).catch(({ stderr }) => stderr)
+      expect(outcome).toEqual(name === 'bun' ? expect.stringContaining('host it under Node or Deno') : 21)
+    })
+
     it.concurrent('hosts and calls with TLS', async () => {
       expect(await smoke('apps app', withTls(secure.endpoints[0]!))).toEqual(APPS_RESULT)
     })

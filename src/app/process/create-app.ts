@@ -32,6 +32,7 @@ import type { Deploy } from '../model/entity/deploy.js'
 import type { AppLimits } from '../model/entity/limits.js'
 import { schedulesIn } from '../model/schedule/schedule.js'
 import { tasksIn } from '../model/workflow/api/task.js'
+import { taskLabel } from '../model/workflow/api/task-label.js'
 import { HostScheduler } from '../runtime/base/host-scheduler.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import { OperationStats } from '../runtime/base/operations.js'
@@ -45,6 +46,7 @@ import {
   stopHostingOf,
   workerTimeouts,
 } from '../runtime/host/app.js'
+import { canDetectIdleQueues } from '../runtime/worker/functions/microtasks.js'
 import { inCleanContext } from './async-context.js'
 import { freeBytesOf, gatewayLimitsFor, withBrowserLimits } from './browser-limits.js'
 import { refuseHostInFrameworkWorker } from './framework-worker.js'
@@ -283,6 +285,7 @@ export async function startApp(
   expectOptions(options, OPTION_TYPES)
   const modules = listedDefinitions(options)
   if (modules.length > 0 && deployment === undefined) refuseHostInRelease()
+  expectRunnableFunctions(modules)
   const { timeout, taskLivenessTimeout, shutdownGracePeriod } = options
   const queueKeysSinceMs = readQueueKeysSinceMs()
   const logger = loggerOf(options)
@@ -419,6 +422,14 @@ export async function startApp(
     await close()
     throw error
   }
+}
+
+function expectRunnableFunctions(modules: readonly object[]): void {
+  if (canDetectIdleQueues()) return
+  const task = [...tasksIn(modules).values()].find(({ isWorkflowFunction }) => isWorkflowFunction)
+  if (task === undefined) return
+  const problem = `this runtime cannot host the ${taskLabel(task.id)}, because it has no async ids`
+  throw new HoldfastError('FAILED_PRECONDITION', `${problem}; host it under Node or Deno, and only start it from here`)
 }
 
 /** Programs without metrics need not install, bundle or load prom-client. */

@@ -50,7 +50,6 @@ async function tables() {
 async function apps() {
   const double = task('double', (_, n: number) => 2 * n)
   const order = graph('order', { shards: 2 }, (w, n: number) => w.run(double, n))
-  const seven = workflow('seven', { shards: 2 }, (ctx, n: number) => ctx.step('multiply', () => 7 * n))
   const mirror = consumer('mirror', { source: Counter }, (batch, ctx) => {
     for (const { events } of batch) for (const [, by] of events) ctx.send(Mirror, 'm').note(by)
   })
@@ -59,17 +58,25 @@ async function apps() {
     { shards: 2, initialState: () => ({ sum: 0 }), events: { noted: (state, by: number) => (state.sum += by) } },
     { commands: { note: (ctx, by: number) => ctx.emit('noted', by) }, views: { sum: (state) => state.sum } },
   )
-  const host = await createApp(db, { name, modules: [Counter, Mirror, order, double, seven, mirror] })
+  const host = await createApp(db, { name, modules: [Counter, Mirror, order, double, mirror] })
   // This app hosts nothing, so its calls reach the host over the network.
   const caller = await createApp(db, { name, timeout: '1m' })
   await caller.entity(Counter, 'a').add(1)
   await sleep(IDLE_MS)
   const count = await caller.entity(Counter, 'a').add(2)
-  const result = await (await caller.start(order, await caller.invoke(seven, 3))).result()
+  const result = await (await caller.start(order, 21)).result()
   while ((await caller.entity(Mirror, 'm').query('sum')) !== count) await sleep(50)
   await caller.close()
   await host.close()
   return { count, result }
+}
+
+async function functions() {
+  const seven = workflow('seven', { shards: 2 }, (ctx, n: number) => ctx.step('multiply', () => 7 * n))
+  const app = await createApp(db, { name, workflows: [seven] })
+  const result = await app.invoke(seven, 3)
+  await app.close()
+  return result
 }
 
 async function http() {
@@ -102,6 +109,6 @@ async function blockedTask() {
   await app.invoke(spin, undefined)
 }
 
-const parts = { store, tables, apps, http, isolation, blockedCommand, blockedTask }
+const parts = { store, tables, apps, functions, http, isolation, blockedCommand, blockedTask }
 console.log(JSON.stringify(await parts[part]()))
 await db.close()

@@ -23,6 +23,11 @@ export function afterMicrotasks(action: () => void): void {
   if (waiters.length === 1) process.nextTick(passThroughQueues)
 }
 
+/** Bun gives every resource the id 0, so a turn would never end there. */
+export function canDetectIdleQueues(): boolean {
+  return newResource().asyncId() > 0
+}
+
 export function microtasksDrained(): Promise<void> {
   return new Promise(afterMicrotasks)
 }
