@@ -37,7 +37,7 @@ export const TINY_BUDGETS: Partial<Record<AppLimitName, readonly number[]>> = {
   activationsMax: [2, 8],
   idleMs: [1_000],
   unpackedBytesMax: [1],
-  executionBytesMax: [16 * 1024],
+  executionBytesMax: [19 * 1024],
   jobBytesMax: [100_000],
   reportsMax: [2],
   inlineWaitersMax: [2],

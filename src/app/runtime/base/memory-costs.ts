@@ -20,7 +20,7 @@ export const MEMORY_COSTS = {
   /** A task that waits for a slot, and whose run is not in memory. Half of this is for a fairness key of its own. */
   queuedTask: 1.5 * KiB,
   /** A workflow function that has been called, and has not returned. */
-  execution: 13 * KiB,
+  execution: 16 * KiB,
   /** What a function takes in addition to `execution` while it has a job. */
   functionJob: 4 * KiB,
   /** A running attempt of a task or an inline step. */
