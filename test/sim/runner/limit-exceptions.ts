@@ -28,6 +28,7 @@ export const limitExceptions: Readonly<Partial<Record<LimitName, string>>> = {
   readPinMs: TIME,
   changesWaitMs: TIME,
   changesIdleMs: TIME,
+  purgeIntervalMs: `${TIME}: test/sim/ranges/purge`,
   defaultTimeoutMs: 'every simulated call sets its own timeout',
   timeoutMsMax: 'the client rejects a longer timeout before sending: test/client/bounds',
   versionAheadMsMax: 'simulated clients only see versions from their own cluster: test/store/replicas/versions',
