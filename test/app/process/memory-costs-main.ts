@@ -82,7 +82,7 @@ interface Case {
   readonly isEvicted?: true
   /** What the host charges for each item by counting it. */
   readonly countedBytes?: number
-  /** Small items must be many, so that they outweigh the noise. */
+  /** The connection's buffers vary by a megabyte. Items that are small, or are charged closely, must outweigh that. */
   readonly items?: number
 }
 
@@ -98,7 +98,7 @@ function whileLoading(request: (app: App, n: number) => Promise<unknown>): Case[
 
 const CASES = {
   'a small entity': { add: (app, n) => cell(app, n).store(n) },
-  'an entity of 10 KB': { add: (app, n) => cell(app, n).store(text(10_000)) },
+  'an entity of 10 KB': { add: (app, n) => cell(app, n).store(text(10_000)), items: 4_000 },
   'a decoded entity': { add: (app, n) => cell(app, n).store(records(n)), isDecoded: true },
   'an entity with 10 timers': { add: (app, n) => cell(app, n).remind(10, 100_000) },
   'an alarm': {
