@@ -5,7 +5,7 @@
 import { RejectedError } from '../../../src/app/model/entity/calls/outcome.js'
 import { entity } from '../../../src/app/model/entity/definition.js'
 import type { Entity, EntityContext } from '../../../src/app/model/entity/types.js'
-import type { EntityPlan } from './plan.js'
+import type { World } from './world.js'
 
 export const APP = 'bank'
 export const OPENING_BALANCE = 100
@@ -66,7 +66,8 @@ type AccountContext = EntityContext<Account, Reducers>
 type Payee = Entity<unknown, unknown, { credit(ctx: never, amount: number): void }>
 
 /** Returns the definitions of the given release. `fails` decides whether a handler throws after emitting its events. */
-export function definitionsOf(plan: EntityPlan, release: Release, fails: () => boolean): Entity[] {
+export function definitionsOf(world: World, release: Release, fails: () => boolean): Entity[] {
+  const { plan } = world
   const version = plan.raisesVersion ? release : 1
   const reducers = reducersOf(release)
   const { stamped: _, ...first } = reducers
@@ -83,13 +84,18 @@ export function definitionsOf(plan: EntityPlan, release: Release, fails: () => b
     if (version === 2) ctx.emit('stamped')
     if (fails()) throw new Error(`${ON_PURPOSE} ${token}`)
   }
-  const behavior = behaviorOf(move, (type) => accounts.find((each) => each.type === type)!)
+  // A state at the small `rowBytesMax` has no room for what a timer adds, so the timer would fail forever.
+  const makeRoom = (ctx: AccountContext) => {
+    if (world.isHealed && plan.limits.rowBytesMax !== undefined && ctx.state.padding !== '') ctx.emit('padded', '')
+  }
+  const behavior = behaviorOf(move, makeRoom, (type) => accounts.find((each) => each.type === type)!)
   const accounts: Payee[] = ACCOUNTS.map((type) => entity(type, model, behavior))
   return [...accounts, Register]
 }
 
 function behaviorOf(
   move: (ctx: AccountContext, amount: number, token?: string) => void,
+  makeRoom: (ctx: AccountContext) => void,
   payee: (type: string) => Payee,
 ) {
   return {
@@ -118,10 +124,12 @@ function behaviorOf(
     timers: {
       /** Sets itself again every other time. */
       bell(ctx: AccountContext) {
+        makeRoom(ctx)
         ctx.emit('rang', 'a/~b')
         if ('a/~b' in ctx.state.shown.rings) ctx.setTimer('bell', ctx.state.shown.balance % 2 === 0 ? 0 : 300)
       },
       fee(ctx: AccountContext) {
+        makeRoom(ctx)
         move(ctx, -1)
         ctx.send(payee('table'), '0').credit(1)
       },

@@ -107,7 +107,7 @@ export function simulateCatalog(job: EntityJob): Promise<EntityOutcome> {
 
 function simulateAccounts(job: EntityJob): Promise<EntityOutcome> {
   return simulateApp(job, randomEntityPlan(job.seed), (world) => {
-    const definitions = definitionsOf.bind(null, world.plan)
+    const definitions = definitionsOf.bind(null, world)
     return { definitions, randomEntity: randomAccount, run: (fleet) => new Run(world, fleet).run() }
   })
 }
