@@ -35,7 +35,8 @@ await runCommand(
       from === ''
         ? { oldBuild: THIS_BUILD, newBuild: await buildPatched(scope, nextVersionPatches(early)) }
         : { oldBuild: await buildCommit(from, scope), newBuild: THIS_BUILD }
-    const violations = await runRollingUpgrade({ ...builds, scope, timeoutMs, isShort: ci })
+    const symptom = early && SYMPTOMS[early]
+    const violations = await runRollingUpgrade({ ...builds, scope, timeoutMs, isShort: ci, symptom })
     if (early === undefined) return violations
     const detection = violations.find((violation) => SYMPTOMS[early].test(violation))
     if (detection === undefined) return [`the early change of ${early} was not detected`, ...violations]

@@ -37,6 +37,8 @@ interface Options {
   readonly timeoutMs: number
   /** Takes only one node back, and skips the templates, the deploy before the way back, and the new stored forms. */
   readonly isShort: boolean
+  /** How a planted fault shows. It can fail other calls first, so the test goes on until then. */
+  readonly symptom: RegExp | undefined
 }
 
 /** Follows the guide to upgrades forward, back and forward again, while two apps are in use. Returns the violations. */
@@ -84,7 +86,7 @@ interface Users {
 }
 
 class RollingUpgrade {
-  readonly failures = new Failures()
+  readonly failures: Failures
   readonly #setup: Setup
   readonly #startedAt = performance.now()
   readonly #machines: Machine[] = []
@@ -92,6 +94,7 @@ class RollingUpgrade {
 
   constructor(setup: Setup) {
     this.#setup = setup
+    this.failures = new Failures(setup.symptom)
   }
 
   async run(): Promise<undefined> {
