@@ -5,7 +5,7 @@ import { installPeer } from '../peers.js'
 import type { Input, Player } from './rules.js'
 import { forkServer, type GameServer, type Seat } from './server.js'
 
-export const VERSIONS = { core: '0.18.17', 'ws-transport': '0.18.4', sdk: '0.18.4', schema: '5.0.34' }
+export const VERSIONS = { core: '0.18.33', 'ws-transport': '0.18.4', sdk: '0.18.11', schema: '5.0.53' }
 
 /** The part of the client's API that is used here. */
 interface Client {
