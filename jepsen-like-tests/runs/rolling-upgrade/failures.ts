@@ -6,21 +6,16 @@ export class Failures {
   readonly first: Promise<string>
   /** What the operator is doing. */
   step = ''
-  readonly #awaited: RegExp | undefined
   #resolve = (_description: string) => {}
 
-  /** With `awaited`, failures that do not match it are only printed. */
-  constructor(awaited?: RegExp) {
-    this.#awaited = awaited
+  constructor() {
     this.first = new Promise((resolve) => {
       this.#resolve = resolve
     })
   }
 
   add(what: string, error: unknown): void {
-    const description = `${this.step}: ${what} failed: ${messageOf(error)}`
-    if (this.#awaited?.test(description) === false) console.log(description)
-    else this.#resolve(description)
+    this.#resolve(`${this.step}: ${what} failed: ${messageOf(error)}`)
   }
 
   async attempt(what: string, action: () => Promise<unknown>): Promise<void> {

@@ -7,7 +7,7 @@
  * exact.
  */
 import assert from 'node:assert/strict'
-import { cp, mkdtemp, rm } from 'node:fs/promises'
+import { cp, glob, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { App } from '../../../src/app/index.js'
@@ -37,7 +37,7 @@ interface Options {
   readonly timeoutMs: number
   /** Takes only one node back, and skips the templates, the deploy before the way back, and the new stored forms. */
   readonly isShort: boolean
-  /** How a planted fault shows. It can fail other calls first, so the test goes on until then. */
+  /** How a planted fault shows. A call may only time out because of it, so a violation also quotes such a line of the logs. */
   readonly symptom: RegExp | undefined
 }
 
@@ -66,7 +66,17 @@ export async function runRollingUpgrade(options: Options): Promise<string[]> {
   const upgrade = new RollingUpgrade({ ...options, folder, cluster, environment, old, next, templates })
   const violation = await Promise.race([upgrade.run(), upgrade.failures.first])
   hasPassed = violation === undefined
-  return violation === undefined ? [] : [violation]
+  if (violation === undefined) return []
+  const line = options.symptom && (await findInLogs(folder, options.symptom))
+  return [line === undefined ? violation : `${violation}; the logs have ${line}`]
+}
+
+async function findInLogs(folder: string, pattern: RegExp): Promise<string | undefined> {
+  for await (const file of glob(join(folder, '*.log'))) {
+    const line = (await readFile(file, 'utf8')).split('\n').find((each) => pattern.test(each))
+    if (line !== undefined) return line
+  }
+  return undefined
 }
 
 interface Setup extends Options {
@@ -86,7 +96,7 @@ interface Users {
 }
 
 class RollingUpgrade {
-  readonly failures: Failures
+  readonly failures = new Failures()
   readonly #setup: Setup
   readonly #startedAt = performance.now()
   readonly #machines: Machine[] = []
@@ -94,7 +104,6 @@ class RollingUpgrade {
 
   constructor(setup: Setup) {
     this.#setup = setup
-    this.failures = new Failures(setup.symptom)
   }
 
   async run(): Promise<undefined> {
