@@ -5,7 +5,7 @@
 import { RejectedError } from '../../../src/app/model/entity/calls/outcome.js'
 import { entity } from '../../../src/app/model/entity/definition.js'
 import type { Entity, EntityContext } from '../../../src/app/model/entity/types.js'
-import type { World } from './world.js'
+import type { EntityPlan } from './plan.js'
 
 export const APP = 'bank'
 export const OPENING_BALANCE = 100
@@ -66,7 +66,11 @@ type AccountContext = EntityContext<Account, Reducers>
 type Payee = Entity<unknown, unknown, { credit(ctx: never, amount: number): void }>
 
 /** Returns the definitions of the given release. `fails` decides whether a handler throws after emitting its events. */
-export function definitionsOf(world: World, release: Release, fails: () => boolean): Entity[] {
+export function definitionsOf(
+  world: { readonly plan: EntityPlan; readonly isHealed: boolean },
+  release: Release,
+  fails: () => boolean,
+): Entity[] {
   const { plan } = world
   const version = plan.raisesVersion ? release : 1
   const reducers = reducersOf(release)
