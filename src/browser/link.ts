@@ -5,6 +5,8 @@ import { CLOSE_CODES, type ClientMessage, FrameReader, type ServerMessage, toFra
 const SILENCE_MS = 5_000
 /** By this time, the server has closed a socket that acknowledges nothing. */
 const ABSENCE_MS = 15_000
+/** `WebSocket.CLOSING`. A runtime may lack that global. */
+const CLOSING = 2
 
 interface LinkEvents {
   onMessage(message: ServerMessage): void
@@ -102,6 +104,8 @@ export class Link {
     const text = this.#outgoing
     this.#outgoing = null
     if (text === null || this.#isClosed) return
+    // A browser would drop the frames too, but log an error. `onclose` follows, and the requests are sent again.
+    if ((this.#socket.readyState ?? 0) >= CLOSING) return
     for (const frame of toFrames(this.#received, text)) this.#socket.send(frame)
   }
 }

@@ -2,6 +2,7 @@ import type { Clock, Random } from '../common/base/ports.js'
 
 /** The part of a standard WebSocket that the client uses. */
 export interface ClientSocket {
+  readonly readyState?: number
   onmessage: ((event: { readonly data: unknown }) => void) | null
   onclose: (() => void) | null
   onerror: (() => void) | null
