@@ -10,12 +10,17 @@ import type { Place, Program, World } from '../place.js'
 import { TABLE } from '../table.js'
 import { retry } from './check-cell.js'
 
+const QUARANTINED_COMMIT = /dead-lettered: \d+ hosts were lost/
+
 /** A world whose host is a child process. Like a supervisor, it replaces a host that has been killed. */
 export class RealWorld implements World {
   readonly db: Holdfast
   readonly program: Program
   readonly log: string[] = []
-  /** How many hosts have ended without being told to. */
+  /**
+   * How many hosts have ended without being told to. A consumer tries a dead letter again after its quarantine, which may
+   * end before a slow test has seen the outcome. So the count stops when a commit is quarantined.
+   */
   deaths = 0
   app!: App
   readonly #cluster: LocalCluster
@@ -70,7 +75,7 @@ export class RealWorld implements World {
     createInterface(child.stderr!).on('line', (line) => this.log.push(line))
     child.on('exit', () => {
       if (this.#child !== child) return
-      this.deaths++
+      if (!this.log.some((line) => QUARANTINED_COMMIT.test(line))) this.deaths++
       this.#spawn(release)
     })
   }
