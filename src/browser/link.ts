@@ -5,7 +5,7 @@ import { CLOSE_CODES, type ClientMessage, FrameReader, type ServerMessage, toFra
 const SILENCE_MS = 5_000
 /** By this time, the server has closed a socket that acknowledges nothing. */
 const ABSENCE_MS = 15_000
-/** `WebSocket.CLOSING`. A runtime may lack that global. */
+/** The value of `WebSocket.CLOSING`, written out because a runtime may have no global `WebSocket`. */
 const CLOSING = 2
 
 interface LinkEvents {
@@ -104,7 +104,7 @@ export class Link {
     const text = this.#outgoing
     this.#outgoing = null
     if (text === null || this.#isClosed) return
-    // A browser would drop the frames too, but log an error. `onclose` follows, and the requests are sent again.
+    // Browsers log an error for a send on a closing socket. Open requests are sent again after the reconnect.
     if ((this.#socket.readyState ?? 0) >= CLOSING) return
     for (const frame of toFrames(this.#received, text)) this.#socket.send(frame)
   }
